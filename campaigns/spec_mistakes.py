@@ -65,6 +65,7 @@ class TextField:
 
     names: tuple[str, ...]
     values: tuple[Any, ...]
+    root: type = ClusterSpec
 
     @property
     def path(self) -> str:
@@ -73,7 +74,7 @@ class TextField:
     def set_in(self, spec: Mapping[str, Any], value: Any) -> dict[str, Any]:
         """Return a copy of a valid spec with this field set, and with the fields that it requires."""
         changed = deepcopy(dict(spec))
-        _set(changed, ClusterSpec, self.names, value, "spec")
+        _set(changed, self.root, self.names, value, "spec")
         if "store" in self.names or "bootstrap" in self.names:
             changed["jobPodTemplate"] = changed.get("jobPodTemplate", {}) | UNSCHEDULED_JOBS
         return changed

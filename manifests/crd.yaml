@@ -497,6 +497,7 @@ spec:
                       decrease it.
                   className:
                     type: string
+                    pattern: ^([a-z0-9][-.a-z0-9]*)?$
                     maxLength: 253
                     description: Name of the StorageClass. If unset, the default StorageClass is used.
                       Changing this field replaces the members in a rolling update.
@@ -567,13 +568,13 @@ spec:
                       using the password. Defaults to `true`.
                   secretName:
                     type: string
-                    minLength: 1
+                    pattern: ^[a-z0-9][-.a-z0-9]*$
                     maxLength: 253
                     description: Name of a Secret that holds the password of the `default` user. If unset,
                       the operator generates the Secret `<cluster>-auth`.
                   secretKey:
                     type: string
-                    minLength: 1
+                    pattern: ^[-._a-zA-Z0-9]+$
                     maxLength: 253
                     description: Key of the password in the Secret `secretName`. Defaults to `password`.
                   keepPreviousFor:
@@ -623,7 +624,7 @@ spec:
                       Defaults to `Off`.'
                   certificateSecretName:
                     type: string
-                    minLength: 1
+                    pattern: ^[a-z0-9][-.a-z0-9]*$
                     maxLength: 253
                     description: Name of a `kubernetes.io/tls` Secret with `tls.crt`, `tls.key` and `ca.crt`
                       for the members. If neither this field nor `issuerRef` is set, the operator issues
@@ -633,18 +634,18 @@ spec:
                     properties:
                       name:
                         type: string
-                        minLength: 1
+                        pattern: ^[a-z0-9][-.a-z0-9]*$
                         maxLength: 253
                         description: Name of the issuer.
                       kind:
                         type: string
-                        minLength: 1
+                        pattern: ^[-a-zA-Z0-9]+$
                         maxLength: 63
                         description: 'Kind of the issuer: `Issuer` (in the cluster''s namespace), `ClusterIssuer`,
                           or an external issuer kind in `group`. Defaults to `Issuer`.'
                       group:
                         type: string
-                        minLength: 1
+                        pattern: ^[a-z0-9][-.a-z0-9]*$
                         maxLength: 253
                         description: API group of the issuer. Defaults to `cert-manager.io`.
                     required:
@@ -718,7 +719,7 @@ spec:
                     properties:
                       name:
                         type: string
-                        minLength: 1
+                        pattern: ^[a-z0-9][-.a-z0-9]*$
                         maxLength: 253
                         description: Name of the Gateway. The Gateway needs a TLS listener in Passthrough
                           mode.
@@ -730,12 +731,12 @@ spec:
                           A wildcard DNS record for the domain must point to the Gateway.
                       namespace:
                         type: string
-                        minLength: 1
+                        pattern: ^[a-z0-9][-.a-z0-9]*$
                         maxLength: 63
                         description: Namespace of the Gateway. If unset, the cluster's namespace is used.
                       sectionName:
                         type: string
-                        minLength: 1
+                        pattern: ^[a-z0-9][-.a-z0-9]*$
                         maxLength: 253
                         description: Name of the listener to attach to, if the Gateway has several listeners.
                       port:
@@ -792,7 +793,7 @@ spec:
                         message: a user name must not contain whitespace
                     passwordSecretName:
                       type: string
-                      minLength: 1
+                      pattern: ^[a-z0-9][-.a-z0-9]*$
                       maxLength: 253
                       description: Name of the Secret with the user's passwords. Every value in the Secret
                         is a valid password, so old and new passwords can overlap during a rotation. Required
@@ -1269,10 +1270,12 @@ spec:
                     description: Image pull policy of the main container.
                   priorityClassName:
                     type: string
+                    pattern: ^([a-z0-9][-.a-z0-9]*)?$
                     maxLength: 253
                     description: Name of the Pods' PriorityClass.
                   serviceAccountName:
                     type: string
+                    pattern: ^([a-z0-9][-.a-z0-9]*)?$
                     maxLength: 253
                     description: Name of the Pods' ServiceAccount. The ServiceAccount token is not mounted.
                   schedulerName:
@@ -1281,6 +1284,7 @@ spec:
                     description: Name of the scheduler for the Pods.
                   runtimeClassName:
                     type: string
+                    pattern: ^([a-z0-9][-.a-z0-9]*)?$
                     maxLength: 253
                     description: Name of the Pods' RuntimeClass.
                   user:
@@ -1606,10 +1610,12 @@ spec:
                     description: Image pull policy of the main container.
                   priorityClassName:
                     type: string
+                    pattern: ^([a-z0-9][-.a-z0-9]*)?$
                     maxLength: 253
                     description: Name of the Pods' PriorityClass.
                   serviceAccountName:
                     type: string
+                    pattern: ^([a-z0-9][-.a-z0-9]*)?$
                     maxLength: 253
                     description: Name of the Pods' ServiceAccount. The ServiceAccount token is not mounted.
                   schedulerName:
@@ -1618,6 +1624,7 @@ spec:
                     description: Name of the scheduler for the Pods.
                   runtimeClassName:
                     type: string
+                    pattern: ^([a-z0-9][-.a-z0-9]*)?$
                     maxLength: 253
                     description: Name of the Pods' RuntimeClass.
                   user:
@@ -1850,7 +1857,7 @@ spec:
                     properties:
                       name:
                         type: string
-                        minLength: 1
+                        pattern: ^[a-zA-Z0-9][-._a-zA-Z0-9]*$
                         maxLength: 200
                         description: Name of the backup in the store. Optional if `time` is set.
                       time:
@@ -1879,7 +1886,7 @@ spec:
                                 description: Name of the bucket.
                               credentialsSecretName:
                                 type: string
-                                minLength: 1
+                                pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
                                 description: Name of a Secret with `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`
                                   and, optionally, `AWS_SESSION_TOKEN`. Only backup, archive and restore
@@ -1894,7 +1901,7 @@ spec:
                                     description: ARN of the IAM role, such as `arn:aws:iam::123456789012:role/backups`.
                                   serviceAccountName:
                                     type: string
-                                    minLength: 1
+                                    pattern: ^[a-z0-9][-.a-z0-9]*$
                                     maxLength: 253
                                     description: Name of the ServiceAccount whose token may assume the
                                       role.
@@ -1914,7 +1921,7 @@ spec:
                                 properties:
                                   serviceAccountName:
                                     type: string
-                                    minLength: 1
+                                    pattern: ^[a-z0-9][-.a-z0-9]*$
                                     maxLength: 253
                                     description: Name of the ServiceAccount that is bound to the cloud
                                       identity.
@@ -1944,13 +1951,13 @@ spec:
                                   the bucket name in the hostname. Defaults to `false`.
                               caSecretName:
                                 type: string
-                                minLength: 1
+                                pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
                                 description: Name of a Secret whose `ca.crt` entry verifies the endpoint's
                                   certificate. If unset, the system CA bundle is used.
                               authoritiesSecretName:
                                 type: string
-                                minLength: 1
+                                pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
                                 description: 'Deprecated: use `caSecretName`.'
                             required:
@@ -1970,7 +1977,7 @@ spec:
                                 description: Name of the bucket.
                               credentialsSecretName:
                                 type: string
-                                minLength: 1
+                                pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
                                 description: Name of a Secret whose `GOOGLE_SERVICE_ACCOUNT_KEY` entry
                                   holds a service account key in JSON format. Only backup, archive and
@@ -1980,7 +1987,7 @@ spec:
                                 properties:
                                   serviceAccountName:
                                     type: string
-                                    minLength: 1
+                                    pattern: ^[a-z0-9][-.a-z0-9]*$
                                     maxLength: 253
                                     description: Name of the ServiceAccount that is bound to the cloud
                                       identity.
@@ -2001,13 +2008,13 @@ spec:
                                   unset, Google Cloud Storage is used.
                               caSecretName:
                                 type: string
-                                minLength: 1
+                                pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
                                 description: Name of a Secret whose `ca.crt` entry verifies the endpoint's
                                   certificate. If unset, the system CA bundle is used.
                               authoritiesSecretName:
                                 type: string
-                                minLength: 1
+                                pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
                                 description: 'Deprecated: use `caSecretName`.'
                             required:
@@ -2027,7 +2034,7 @@ spec:
                                 description: Name of the container.
                               credentialsSecretName:
                                 type: string
-                                minLength: 1
+                                pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
                                 description: Name of a Secret with `AZURE_STORAGE_ACCOUNT_NAME`, and either
                                   `AZURE_STORAGE_ACCOUNT_KEY` or `AZURE_STORAGE_SAS_TOKEN`. Only backup,
@@ -2037,7 +2044,7 @@ spec:
                                 properties:
                                   serviceAccountName:
                                     type: string
-                                    minLength: 1
+                                    pattern: ^[a-z0-9][-.a-z0-9]*$
                                     maxLength: 253
                                     description: Name of the ServiceAccount that is bound to the cloud
                                       identity.
@@ -2064,13 +2071,13 @@ spec:
                                   unset, `<account>.blob.core.windows.net` is used.
                               caSecretName:
                                 type: string
-                                minLength: 1
+                                pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
                                 description: Name of a Secret whose `ca.crt` entry verifies the endpoint's
                                   certificate. If unset, the system CA bundle is used.
                               authoritiesSecretName:
                                 type: string
-                                minLength: 1
+                                pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
                                 description: 'Deprecated: use `caSecretName`.'
                             required:
@@ -2082,7 +2089,7 @@ spec:
                             description: Azure Blob Storage container.
                           claimName:
                             type: string
-                            minLength: 1
+                            pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
                             description: Name of a PersistentVolumeClaim to use instead of an object store.
                               Backup, archive and restore Pods mount the volume.
@@ -2102,7 +2109,7 @@ spec:
                           message: 'store.azure: expected one of credentialsSecretName and workloadIdentity'
                       encryptionSecretName:
                         type: string
-                        minLength: 1
+                        pattern: ^[a-z0-9][-.a-z0-9]*$
                         maxLength: 253
                         description: Name of a Secret whose `key` entry holds the private key that decrypts
                           the backup.
@@ -2136,7 +2143,7 @@ spec:
                         description: ACL user to authenticate as. If unset, the user is `default`.
                       passwordSecretName:
                         type: string
-                        minLength: 1
+                        pattern: ^[a-z0-9][-.a-z0-9]*$
                         maxLength: 253
                         description: Name of a Secret whose `password` entry holds the source's password.
                       databases:
@@ -2154,18 +2161,18 @@ spec:
                         properties:
                           caSecretName:
                             type: string
-                            minLength: 1
+                            pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
                             description: Name of a Secret whose `ca.crt` entry verifies the source's certificate.
                               If unset, the system CA bundle is used.
                           authoritiesSecretName:
                             type: string
-                            minLength: 1
+                            pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
                             description: 'Deprecated: use `caSecretName`.'
                           certificateSecretName:
                             type: string
-                            minLength: 1
+                            pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
                             description: Name of a `kubernetes.io/tls` Secret with the client certificate,
                               if the source requires mTLS.
@@ -2201,7 +2208,7 @@ spec:
                             description: Name of the bucket.
                           credentialsSecretName:
                             type: string
-                            minLength: 1
+                            pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
                             description: Name of a Secret with `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`
                               and, optionally, `AWS_SESSION_TOKEN`. Only backup, archive and restore Pods
@@ -2216,7 +2223,7 @@ spec:
                                 description: ARN of the IAM role, such as `arn:aws:iam::123456789012:role/backups`.
                               serviceAccountName:
                                 type: string
-                                minLength: 1
+                                pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
                                 description: Name of the ServiceAccount whose token may assume the role.
                               tokenEndpoint:
@@ -2235,7 +2242,7 @@ spec:
                             properties:
                               serviceAccountName:
                                 type: string
-                                minLength: 1
+                                pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
                                 description: Name of the ServiceAccount that is bound to the cloud identity.
                             required:
@@ -2263,13 +2270,13 @@ spec:
                               bucket name in the hostname. Defaults to `false`.
                           caSecretName:
                             type: string
-                            minLength: 1
+                            pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
                             description: Name of a Secret whose `ca.crt` entry verifies the endpoint's
                               certificate. If unset, the system CA bundle is used.
                           authoritiesSecretName:
                             type: string
-                            minLength: 1
+                            pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
                             description: 'Deprecated: use `caSecretName`.'
                         required:
@@ -2289,7 +2296,7 @@ spec:
                             description: Name of the bucket.
                           credentialsSecretName:
                             type: string
-                            minLength: 1
+                            pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
                             description: Name of a Secret whose `GOOGLE_SERVICE_ACCOUNT_KEY` entry holds
                               a service account key in JSON format. Only backup, archive and restore Pods
@@ -2299,7 +2306,7 @@ spec:
                             properties:
                               serviceAccountName:
                                 type: string
-                                minLength: 1
+                                pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
                                 description: Name of the ServiceAccount that is bound to the cloud identity.
                             required:
@@ -2319,13 +2326,13 @@ spec:
                               Google Cloud Storage is used.
                           caSecretName:
                             type: string
-                            minLength: 1
+                            pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
                             description: Name of a Secret whose `ca.crt` entry verifies the endpoint's
                               certificate. If unset, the system CA bundle is used.
                           authoritiesSecretName:
                             type: string
-                            minLength: 1
+                            pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
                             description: 'Deprecated: use `caSecretName`.'
                         required:
@@ -2345,7 +2352,7 @@ spec:
                             description: Name of the container.
                           credentialsSecretName:
                             type: string
-                            minLength: 1
+                            pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
                             description: Name of a Secret with `AZURE_STORAGE_ACCOUNT_NAME`, and either
                               `AZURE_STORAGE_ACCOUNT_KEY` or `AZURE_STORAGE_SAS_TOKEN`. Only backup, archive
@@ -2355,7 +2362,7 @@ spec:
                             properties:
                               serviceAccountName:
                                 type: string
-                                minLength: 1
+                                pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
                                 description: Name of the ServiceAccount that is bound to the cloud identity.
                               storageAccount:
@@ -2380,13 +2387,13 @@ spec:
                               `<account>.blob.core.windows.net` is used.
                           caSecretName:
                             type: string
-                            minLength: 1
+                            pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
                             description: Name of a Secret whose `ca.crt` entry verifies the endpoint's
                               certificate. If unset, the system CA bundle is used.
                           authoritiesSecretName:
                             type: string
-                            minLength: 1
+                            pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
                             description: 'Deprecated: use `caSecretName`.'
                         required:
@@ -2398,7 +2405,7 @@ spec:
                         description: Azure Blob Storage container.
                       claimName:
                         type: string
-                        minLength: 1
+                        pattern: ^[a-z0-9][-.a-z0-9]*$
                         maxLength: 253
                         description: Name of a PersistentVolumeClaim to use instead of an object store.
                           Backup, archive and restore Pods mount the volume.
@@ -2419,7 +2426,7 @@ spec:
                       message: 'store.azure: expected one of credentialsSecretName and workloadIdentity'
                   encryptionSecretName:
                     type: string
-                    minLength: 1
+                    pattern: ^[a-z0-9][-.a-z0-9]*$
                     maxLength: 253
                     description: Name of a Secret whose `key` entry holds the output of `redoubt-backup
                       key`. The public key is sufficient. If unset, the archive is not encrypted.
@@ -2520,12 +2527,12 @@ spec:
                     description: All sites, including this site.
                   passwordSecretName:
                     type: string
-                    minLength: 1
+                    pattern: ^[a-z0-9][-.a-z0-9]*$
                     maxLength: 253
                     description: Secret whose `password` is the same at every site.
                   caSecretName:
                     type: string
-                    minLength: 1
+                    pattern: ^[a-z0-9][-.a-z0-9]*$
                     maxLength: 253
                     description: Secret whose `ca.crt` verifies the other sites. Defaults to the CA of
                       `tls`.
@@ -3819,6 +3826,7 @@ spec:
                       decrease it.
                   className:
                     type: string
+                    pattern: ^([a-z0-9][-.a-z0-9]*)?$
                     maxLength: 253
                     description: Name of the StorageClass. If unset, the default StorageClass is used.
                       Changing this field replaces the members in a rolling update.
@@ -3889,13 +3897,13 @@ spec:
                       using the password. Defaults to `true`.
                   secretName:
                     type: string
-                    minLength: 1
+                    pattern: ^[a-z0-9][-.a-z0-9]*$
                     maxLength: 253
                     description: Name of a Secret that holds the password of the `default` user. If unset,
                       the operator generates the Secret `<cluster>-auth`.
                   secretKey:
                     type: string
-                    minLength: 1
+                    pattern: ^[-._a-zA-Z0-9]+$
                     maxLength: 253
                     description: Key of the password in the Secret `secretName`. Defaults to `password`.
                   keepPreviousFor:
@@ -3945,7 +3953,7 @@ spec:
                       Defaults to `Off`.'
                   certificateSecretName:
                     type: string
-                    minLength: 1
+                    pattern: ^[a-z0-9][-.a-z0-9]*$
                     maxLength: 253
                     description: Name of a `kubernetes.io/tls` Secret with `tls.crt`, `tls.key` and `ca.crt`
                       for the members. If neither this field nor `issuerRef` is set, the operator issues
@@ -3955,18 +3963,18 @@ spec:
                     properties:
                       name:
                         type: string
-                        minLength: 1
+                        pattern: ^[a-z0-9][-.a-z0-9]*$
                         maxLength: 253
                         description: Name of the issuer.
                       kind:
                         type: string
-                        minLength: 1
+                        pattern: ^[-a-zA-Z0-9]+$
                         maxLength: 63
                         description: 'Kind of the issuer: `Issuer` (in the cluster''s namespace), `ClusterIssuer`,
                           or an external issuer kind in `group`. Defaults to `Issuer`.'
                       group:
                         type: string
-                        minLength: 1
+                        pattern: ^[a-z0-9][-.a-z0-9]*$
                         maxLength: 253
                         description: API group of the issuer. Defaults to `cert-manager.io`.
                     required:
@@ -4040,7 +4048,7 @@ spec:
                     properties:
                       name:
                         type: string
-                        minLength: 1
+                        pattern: ^[a-z0-9][-.a-z0-9]*$
                         maxLength: 253
                         description: Name of the Gateway. The Gateway needs a TLS listener in Passthrough
                           mode.
@@ -4052,12 +4060,12 @@ spec:
                           A wildcard DNS record for the domain must point to the Gateway.
                       namespace:
                         type: string
-                        minLength: 1
+                        pattern: ^[a-z0-9][-.a-z0-9]*$
                         maxLength: 63
                         description: Namespace of the Gateway. If unset, the cluster's namespace is used.
                       sectionName:
                         type: string
-                        minLength: 1
+                        pattern: ^[a-z0-9][-.a-z0-9]*$
                         maxLength: 253
                         description: Name of the listener to attach to, if the Gateway has several listeners.
                       port:
@@ -4114,7 +4122,7 @@ spec:
                         message: a user name must not contain whitespace
                     passwordSecretName:
                       type: string
-                      minLength: 1
+                      pattern: ^[a-z0-9][-.a-z0-9]*$
                       maxLength: 253
                       description: Name of the Secret with the user's passwords. Every value in the Secret
                         is a valid password, so old and new passwords can overlap during a rotation. Required
@@ -4591,10 +4599,12 @@ spec:
                     description: Image pull policy of the main container.
                   priorityClassName:
                     type: string
+                    pattern: ^([a-z0-9][-.a-z0-9]*)?$
                     maxLength: 253
                     description: Name of the Pods' PriorityClass.
                   serviceAccountName:
                     type: string
+                    pattern: ^([a-z0-9][-.a-z0-9]*)?$
                     maxLength: 253
                     description: Name of the Pods' ServiceAccount. The ServiceAccount token is not mounted.
                   schedulerName:
@@ -4603,6 +4613,7 @@ spec:
                     description: Name of the scheduler for the Pods.
                   runtimeClassName:
                     type: string
+                    pattern: ^([a-z0-9][-.a-z0-9]*)?$
                     maxLength: 253
                     description: Name of the Pods' RuntimeClass.
                   user:
@@ -4928,10 +4939,12 @@ spec:
                     description: Image pull policy of the main container.
                   priorityClassName:
                     type: string
+                    pattern: ^([a-z0-9][-.a-z0-9]*)?$
                     maxLength: 253
                     description: Name of the Pods' PriorityClass.
                   serviceAccountName:
                     type: string
+                    pattern: ^([a-z0-9][-.a-z0-9]*)?$
                     maxLength: 253
                     description: Name of the Pods' ServiceAccount. The ServiceAccount token is not mounted.
                   schedulerName:
@@ -4940,6 +4953,7 @@ spec:
                     description: Name of the scheduler for the Pods.
                   runtimeClassName:
                     type: string
+                    pattern: ^([a-z0-9][-.a-z0-9]*)?$
                     maxLength: 253
                     description: Name of the Pods' RuntimeClass.
                   user:
@@ -5172,7 +5186,7 @@ spec:
                     properties:
                       name:
                         type: string
-                        minLength: 1
+                        pattern: ^[a-zA-Z0-9][-._a-zA-Z0-9]*$
                         maxLength: 200
                         description: Name of the backup in the store. Optional if `time` is set.
                       time:
@@ -5201,7 +5215,7 @@ spec:
                                 description: Name of the bucket.
                               credentialsSecretName:
                                 type: string
-                                minLength: 1
+                                pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
                                 description: Name of a Secret with `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`
                                   and, optionally, `AWS_SESSION_TOKEN`. Only backup, archive and restore
@@ -5216,7 +5230,7 @@ spec:
                                     description: ARN of the IAM role, such as `arn:aws:iam::123456789012:role/backups`.
                                   serviceAccountName:
                                     type: string
-                                    minLength: 1
+                                    pattern: ^[a-z0-9][-.a-z0-9]*$
                                     maxLength: 253
                                     description: Name of the ServiceAccount whose token may assume the
                                       role.
@@ -5236,7 +5250,7 @@ spec:
                                 properties:
                                   serviceAccountName:
                                     type: string
-                                    minLength: 1
+                                    pattern: ^[a-z0-9][-.a-z0-9]*$
                                     maxLength: 253
                                     description: Name of the ServiceAccount that is bound to the cloud
                                       identity.
@@ -5266,13 +5280,13 @@ spec:
                                   the bucket name in the hostname. Defaults to `false`.
                               caSecretName:
                                 type: string
-                                minLength: 1
+                                pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
                                 description: Name of a Secret whose `ca.crt` entry verifies the endpoint's
                                   certificate. If unset, the system CA bundle is used.
                               authoritiesSecretName:
                                 type: string
-                                minLength: 1
+                                pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
                                 description: 'Deprecated: use `caSecretName`.'
                             required:
@@ -5292,7 +5306,7 @@ spec:
                                 description: Name of the bucket.
                               credentialsSecretName:
                                 type: string
-                                minLength: 1
+                                pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
                                 description: Name of a Secret whose `GOOGLE_SERVICE_ACCOUNT_KEY` entry
                                   holds a service account key in JSON format. Only backup, archive and
@@ -5302,7 +5316,7 @@ spec:
                                 properties:
                                   serviceAccountName:
                                     type: string
-                                    minLength: 1
+                                    pattern: ^[a-z0-9][-.a-z0-9]*$
                                     maxLength: 253
                                     description: Name of the ServiceAccount that is bound to the cloud
                                       identity.
@@ -5323,13 +5337,13 @@ spec:
                                   unset, Google Cloud Storage is used.
                               caSecretName:
                                 type: string
-                                minLength: 1
+                                pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
                                 description: Name of a Secret whose `ca.crt` entry verifies the endpoint's
                                   certificate. If unset, the system CA bundle is used.
                               authoritiesSecretName:
                                 type: string
-                                minLength: 1
+                                pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
                                 description: 'Deprecated: use `caSecretName`.'
                             required:
@@ -5349,7 +5363,7 @@ spec:
                                 description: Name of the container.
                               credentialsSecretName:
                                 type: string
-                                minLength: 1
+                                pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
                                 description: Name of a Secret with `AZURE_STORAGE_ACCOUNT_NAME`, and either
                                   `AZURE_STORAGE_ACCOUNT_KEY` or `AZURE_STORAGE_SAS_TOKEN`. Only backup,
@@ -5359,7 +5373,7 @@ spec:
                                 properties:
                                   serviceAccountName:
                                     type: string
-                                    minLength: 1
+                                    pattern: ^[a-z0-9][-.a-z0-9]*$
                                     maxLength: 253
                                     description: Name of the ServiceAccount that is bound to the cloud
                                       identity.
@@ -5386,13 +5400,13 @@ spec:
                                   unset, `<account>.blob.core.windows.net` is used.
                               caSecretName:
                                 type: string
-                                minLength: 1
+                                pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
                                 description: Name of a Secret whose `ca.crt` entry verifies the endpoint's
                                   certificate. If unset, the system CA bundle is used.
                               authoritiesSecretName:
                                 type: string
-                                minLength: 1
+                                pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
                                 description: 'Deprecated: use `caSecretName`.'
                             required:
@@ -5404,7 +5418,7 @@ spec:
                             description: Azure Blob Storage container.
                           claimName:
                             type: string
-                            minLength: 1
+                            pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
                             description: Name of a PersistentVolumeClaim to use instead of an object store.
                               Backup, archive and restore Pods mount the volume.
@@ -5424,7 +5438,7 @@ spec:
                           message: 'store.azure: expected one of credentialsSecretName and workloadIdentity'
                       encryptionSecretName:
                         type: string
-                        minLength: 1
+                        pattern: ^[a-z0-9][-.a-z0-9]*$
                         maxLength: 253
                         description: Name of a Secret whose `key` entry holds the private key that decrypts
                           the backup.
@@ -5458,7 +5472,7 @@ spec:
                         description: ACL user to authenticate as. If unset, the user is `default`.
                       passwordSecretName:
                         type: string
-                        minLength: 1
+                        pattern: ^[a-z0-9][-.a-z0-9]*$
                         maxLength: 253
                         description: Name of a Secret whose `password` entry holds the source's password.
                       databases:
@@ -5476,18 +5490,18 @@ spec:
                         properties:
                           caSecretName:
                             type: string
-                            minLength: 1
+                            pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
                             description: Name of a Secret whose `ca.crt` entry verifies the source's certificate.
                               If unset, the system CA bundle is used.
                           authoritiesSecretName:
                             type: string
-                            minLength: 1
+                            pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
                             description: 'Deprecated: use `caSecretName`.'
                           certificateSecretName:
                             type: string
-                            minLength: 1
+                            pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
                             description: Name of a `kubernetes.io/tls` Secret with the client certificate,
                               if the source requires mTLS.
@@ -5523,7 +5537,7 @@ spec:
                             description: Name of the bucket.
                           credentialsSecretName:
                             type: string
-                            minLength: 1
+                            pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
                             description: Name of a Secret with `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`
                               and, optionally, `AWS_SESSION_TOKEN`. Only backup, archive and restore Pods
@@ -5538,7 +5552,7 @@ spec:
                                 description: ARN of the IAM role, such as `arn:aws:iam::123456789012:role/backups`.
                               serviceAccountName:
                                 type: string
-                                minLength: 1
+                                pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
                                 description: Name of the ServiceAccount whose token may assume the role.
                               tokenEndpoint:
@@ -5557,7 +5571,7 @@ spec:
                             properties:
                               serviceAccountName:
                                 type: string
-                                minLength: 1
+                                pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
                                 description: Name of the ServiceAccount that is bound to the cloud identity.
                             required:
@@ -5585,13 +5599,13 @@ spec:
                               bucket name in the hostname. Defaults to `false`.
                           caSecretName:
                             type: string
-                            minLength: 1
+                            pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
                             description: Name of a Secret whose `ca.crt` entry verifies the endpoint's
                               certificate. If unset, the system CA bundle is used.
                           authoritiesSecretName:
                             type: string
-                            minLength: 1
+                            pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
                             description: 'Deprecated: use `caSecretName`.'
                         required:
@@ -5611,7 +5625,7 @@ spec:
                             description: Name of the bucket.
                           credentialsSecretName:
                             type: string
-                            minLength: 1
+                            pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
                             description: Name of a Secret whose `GOOGLE_SERVICE_ACCOUNT_KEY` entry holds
                               a service account key in JSON format. Only backup, archive and restore Pods
@@ -5621,7 +5635,7 @@ spec:
                             properties:
                               serviceAccountName:
                                 type: string
-                                minLength: 1
+                                pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
                                 description: Name of the ServiceAccount that is bound to the cloud identity.
                             required:
@@ -5641,13 +5655,13 @@ spec:
                               Google Cloud Storage is used.
                           caSecretName:
                             type: string
-                            minLength: 1
+                            pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
                             description: Name of a Secret whose `ca.crt` entry verifies the endpoint's
                               certificate. If unset, the system CA bundle is used.
                           authoritiesSecretName:
                             type: string
-                            minLength: 1
+                            pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
                             description: 'Deprecated: use `caSecretName`.'
                         required:
@@ -5667,7 +5681,7 @@ spec:
                             description: Name of the container.
                           credentialsSecretName:
                             type: string
-                            minLength: 1
+                            pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
                             description: Name of a Secret with `AZURE_STORAGE_ACCOUNT_NAME`, and either
                               `AZURE_STORAGE_ACCOUNT_KEY` or `AZURE_STORAGE_SAS_TOKEN`. Only backup, archive
@@ -5677,7 +5691,7 @@ spec:
                             properties:
                               serviceAccountName:
                                 type: string
-                                minLength: 1
+                                pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
                                 description: Name of the ServiceAccount that is bound to the cloud identity.
                               storageAccount:
@@ -5702,13 +5716,13 @@ spec:
                               `<account>.blob.core.windows.net` is used.
                           caSecretName:
                             type: string
-                            minLength: 1
+                            pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
                             description: Name of a Secret whose `ca.crt` entry verifies the endpoint's
                               certificate. If unset, the system CA bundle is used.
                           authoritiesSecretName:
                             type: string
-                            minLength: 1
+                            pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
                             description: 'Deprecated: use `caSecretName`.'
                         required:
@@ -5720,7 +5734,7 @@ spec:
                         description: Azure Blob Storage container.
                       claimName:
                         type: string
-                        minLength: 1
+                        pattern: ^[a-z0-9][-.a-z0-9]*$
                         maxLength: 253
                         description: Name of a PersistentVolumeClaim to use instead of an object store.
                           Backup, archive and restore Pods mount the volume.
@@ -5741,7 +5755,7 @@ spec:
                       message: 'store.azure: expected one of credentialsSecretName and workloadIdentity'
                   encryptionSecretName:
                     type: string
-                    minLength: 1
+                    pattern: ^[a-z0-9][-.a-z0-9]*$
                     maxLength: 253
                     description: Name of a Secret whose `key` entry holds the output of `redoubt-backup
                       key`. The public key is sufficient. If unset, the archive is not encrypted.
@@ -5842,12 +5856,12 @@ spec:
                     description: All sites, including this site.
                   passwordSecretName:
                     type: string
-                    minLength: 1
+                    pattern: ^[a-z0-9][-.a-z0-9]*$
                     maxLength: 253
                     description: Secret whose `password` is the same at every site.
                   caSecretName:
                     type: string
-                    minLength: 1
+                    pattern: ^[a-z0-9][-.a-z0-9]*$
                     maxLength: 253
                     description: Secret whose `ca.crt` verifies the other sites. Defaults to the CA of
                       `tls`.

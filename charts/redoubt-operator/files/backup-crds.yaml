@@ -66,7 +66,7 @@ spec:
             properties:
               clusterName:
                 type: string
-                minLength: 1
+                pattern: ^[a-z0-9][-.a-z0-9]*$
                 maxLength: 40
                 description: Name of the RedoubtCluster to back up, in the same namespace.
               store:
@@ -82,7 +82,7 @@ spec:
                         description: Name of the bucket.
                       credentialsSecretName:
                         type: string
-                        minLength: 1
+                        pattern: ^[a-z0-9][-.a-z0-9]*$
                         maxLength: 253
                         description: Name of a Secret with `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`
                           and, optionally, `AWS_SESSION_TOKEN`. Only backup, archive and restore Pods
@@ -97,7 +97,7 @@ spec:
                             description: ARN of the IAM role, such as `arn:aws:iam::123456789012:role/backups`.
                           serviceAccountName:
                             type: string
-                            minLength: 1
+                            pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
                             description: Name of the ServiceAccount whose token may assume the role.
                           tokenEndpoint:
@@ -116,7 +116,7 @@ spec:
                         properties:
                           serviceAccountName:
                             type: string
-                            minLength: 1
+                            pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
                             description: Name of the ServiceAccount that is bound to the cloud identity.
                         required:
@@ -144,13 +144,13 @@ spec:
                           name in the hostname. Defaults to `false`.
                       caSecretName:
                         type: string
-                        minLength: 1
+                        pattern: ^[a-z0-9][-.a-z0-9]*$
                         maxLength: 253
                         description: Name of a Secret whose `ca.crt` entry verifies the endpoint's certificate.
                           If unset, the system CA bundle is used.
                       authoritiesSecretName:
                         type: string
-                        minLength: 1
+                        pattern: ^[a-z0-9][-.a-z0-9]*$
                         maxLength: 253
                         description: 'Deprecated: use `caSecretName`.'
                     required:
@@ -170,7 +170,7 @@ spec:
                         description: Name of the bucket.
                       credentialsSecretName:
                         type: string
-                        minLength: 1
+                        pattern: ^[a-z0-9][-.a-z0-9]*$
                         maxLength: 253
                         description: Name of a Secret whose `GOOGLE_SERVICE_ACCOUNT_KEY` entry holds a
                           service account key in JSON format. Only backup, archive and restore Pods receive
@@ -180,7 +180,7 @@ spec:
                         properties:
                           serviceAccountName:
                             type: string
-                            minLength: 1
+                            pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
                             description: Name of the ServiceAccount that is bound to the cloud identity.
                         required:
@@ -200,13 +200,13 @@ spec:
                           Cloud Storage is used.
                       caSecretName:
                         type: string
-                        minLength: 1
+                        pattern: ^[a-z0-9][-.a-z0-9]*$
                         maxLength: 253
                         description: Name of a Secret whose `ca.crt` entry verifies the endpoint's certificate.
                           If unset, the system CA bundle is used.
                       authoritiesSecretName:
                         type: string
-                        minLength: 1
+                        pattern: ^[a-z0-9][-.a-z0-9]*$
                         maxLength: 253
                         description: 'Deprecated: use `caSecretName`.'
                     required:
@@ -226,7 +226,7 @@ spec:
                         description: Name of the container.
                       credentialsSecretName:
                         type: string
-                        minLength: 1
+                        pattern: ^[a-z0-9][-.a-z0-9]*$
                         maxLength: 253
                         description: Name of a Secret with `AZURE_STORAGE_ACCOUNT_NAME`, and either `AZURE_STORAGE_ACCOUNT_KEY`
                           or `AZURE_STORAGE_SAS_TOKEN`. Only backup, archive and restore Pods receive
@@ -236,7 +236,7 @@ spec:
                         properties:
                           serviceAccountName:
                             type: string
-                            minLength: 1
+                            pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
                             description: Name of the ServiceAccount that is bound to the cloud identity.
                           storageAccount:
@@ -261,13 +261,13 @@ spec:
                           is used.
                       caSecretName:
                         type: string
-                        minLength: 1
+                        pattern: ^[a-z0-9][-.a-z0-9]*$
                         maxLength: 253
                         description: Name of a Secret whose `ca.crt` entry verifies the endpoint's certificate.
                           If unset, the system CA bundle is used.
                       authoritiesSecretName:
                         type: string
-                        minLength: 1
+                        pattern: ^[a-z0-9][-.a-z0-9]*$
                         maxLength: 253
                         description: 'Deprecated: use `caSecretName`.'
                     required:
@@ -279,7 +279,7 @@ spec:
                     description: Azure Blob Storage container.
                   claimName:
                     type: string
-                    minLength: 1
+                    pattern: ^[a-z0-9][-.a-z0-9]*$
                     maxLength: 253
                     description: Name of a PersistentVolumeClaim to use instead of an object store. Backup,
                       archive and restore Pods mount the volume.
@@ -299,7 +299,7 @@ spec:
                   message: 'store.azure: expected one of credentialsSecretName and workloadIdentity'
               encryptionSecretName:
                 type: string
-                minLength: 1
+                pattern: ^[a-z0-9][-.a-z0-9]*$
                 maxLength: 253
                 description: Name of a Secret whose `key` entry holds the output of `redoubt-backup key`.
                   The public key is sufficient to create a backup, but not to verify or restore the backup.
@@ -521,7 +521,7 @@ spec:
                 properties:
                   clusterName:
                     type: string
-                    minLength: 1
+                    pattern: ^[a-z0-9][-.a-z0-9]*$
                     maxLength: 40
                     description: Name of the RedoubtCluster to back up, in the same namespace.
                   store:
@@ -537,7 +537,7 @@ spec:
                             description: Name of the bucket.
                           credentialsSecretName:
                             type: string
-                            minLength: 1
+                            pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
                             description: Name of a Secret with `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`
                               and, optionally, `AWS_SESSION_TOKEN`. Only backup, archive and restore Pods
@@ -552,7 +552,7 @@ spec:
                                 description: ARN of the IAM role, such as `arn:aws:iam::123456789012:role/backups`.
                               serviceAccountName:
                                 type: string
-                                minLength: 1
+                                pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
                                 description: Name of the ServiceAccount whose token may assume the role.
                               tokenEndpoint:
@@ -571,7 +571,7 @@ spec:
                             properties:
                               serviceAccountName:
                                 type: string
-                                minLength: 1
+                                pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
                                 description: Name of the ServiceAccount that is bound to the cloud identity.
                             required:
@@ -599,13 +599,13 @@ spec:
                               bucket name in the hostname. Defaults to `false`.
                           caSecretName:
                             type: string
-                            minLength: 1
+                            pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
                             description: Name of a Secret whose `ca.crt` entry verifies the endpoint's
                               certificate. If unset, the system CA bundle is used.
                           authoritiesSecretName:
                             type: string
-                            minLength: 1
+                            pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
                             description: 'Deprecated: use `caSecretName`.'
                         required:
@@ -625,7 +625,7 @@ spec:
                             description: Name of the bucket.
                           credentialsSecretName:
                             type: string
-                            minLength: 1
+                            pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
                             description: Name of a Secret whose `GOOGLE_SERVICE_ACCOUNT_KEY` entry holds
                               a service account key in JSON format. Only backup, archive and restore Pods
@@ -635,7 +635,7 @@ spec:
                             properties:
                               serviceAccountName:
                                 type: string
-                                minLength: 1
+                                pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
                                 description: Name of the ServiceAccount that is bound to the cloud identity.
                             required:
@@ -655,13 +655,13 @@ spec:
                               Google Cloud Storage is used.
                           caSecretName:
                             type: string
-                            minLength: 1
+                            pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
                             description: Name of a Secret whose `ca.crt` entry verifies the endpoint's
                               certificate. If unset, the system CA bundle is used.
                           authoritiesSecretName:
                             type: string
-                            minLength: 1
+                            pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
                             description: 'Deprecated: use `caSecretName`.'
                         required:
@@ -681,7 +681,7 @@ spec:
                             description: Name of the container.
                           credentialsSecretName:
                             type: string
-                            minLength: 1
+                            pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
                             description: Name of a Secret with `AZURE_STORAGE_ACCOUNT_NAME`, and either
                               `AZURE_STORAGE_ACCOUNT_KEY` or `AZURE_STORAGE_SAS_TOKEN`. Only backup, archive
@@ -691,7 +691,7 @@ spec:
                             properties:
                               serviceAccountName:
                                 type: string
-                                minLength: 1
+                                pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
                                 description: Name of the ServiceAccount that is bound to the cloud identity.
                               storageAccount:
@@ -716,13 +716,13 @@ spec:
                               `<account>.blob.core.windows.net` is used.
                           caSecretName:
                             type: string
-                            minLength: 1
+                            pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
                             description: Name of a Secret whose `ca.crt` entry verifies the endpoint's
                               certificate. If unset, the system CA bundle is used.
                           authoritiesSecretName:
                             type: string
-                            minLength: 1
+                            pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
                             description: 'Deprecated: use `caSecretName`.'
                         required:
@@ -734,7 +734,7 @@ spec:
                         description: Azure Blob Storage container.
                       claimName:
                         type: string
-                        minLength: 1
+                        pattern: ^[a-z0-9][-.a-z0-9]*$
                         maxLength: 253
                         description: Name of a PersistentVolumeClaim to use instead of an object store.
                           Backup, archive and restore Pods mount the volume.
@@ -754,7 +754,7 @@ spec:
                       message: 'store.azure: expected one of credentialsSecretName and workloadIdentity'
                   encryptionSecretName:
                     type: string
-                    minLength: 1
+                    pattern: ^[a-z0-9][-.a-z0-9]*$
                     maxLength: 253
                     description: Name of a Secret whose `key` entry holds the output of `redoubt-backup
                       key`. The public key is sufficient to create a backup, but not to verify or restore

@@ -30,6 +30,7 @@ from redoubt_operator.kube.resources import (
     Json,
     Resource,
     resource_of,
+    selector_of,
 )
 from redoubt_operator.kube.transport import ATTEMPTS, ApiTransport, RequestObserver
 from redoubt_operator.model.names import (
@@ -64,9 +65,8 @@ class Kube(ApiTransport):
         self, resource: Resource, namespace: str, labels: Mapping[str, str], *, is_live: bool = False
     ) -> list[Json]:
         """List the objects that have all `labels`. Set `is_live` if a decision depends on an absence."""
-        selector = ",".join(f"{key}={value}" for key, value in labels.items())
-        filters = [("labelSelector", selector)] if labels else []
-        answer = await self._read(resource, namespace, "", filters, is_live=is_live)
+        filters = [("labelSelector", selector_of(labels))] if labels else []
+        answer = await self._read(resource, namespace, None, filters, is_live=is_live)
         items: list[Json] = answer.get("items") or []
         return items
 
@@ -87,7 +87,13 @@ class Kube(ApiTransport):
         return found
 
     async def _read(
-        self, resource: Resource, namespace: str, name: str, filters: list[tuple[str, str]], *, is_live: bool
+        self,
+        resource: Resource,
+        namespace: str,
+        name: str | None,
+        filters: list[tuple[str, str]],
+        *,
+        is_live: bool,
     ) -> Json:
         if not is_live:
             version = ("resourceVersion", self._newest.get(resource, "0"))

@@ -11,7 +11,7 @@ import re
 from dataclasses import dataclass
 
 from redoubt_operator.kube.client import Kube
-from redoubt_operator.kube.resources import EVENTS, Json
+from redoubt_operator.kube.resources import EVENTS, Json, selector_of
 from redoubt_operator.model.names import KIND
 from redoubt_operator.model.timestamps import seconds
 
@@ -37,10 +37,10 @@ class ClusterEvent:
 async def list_events(kube: Kube, namespace: str, cluster: str) -> list[ClusterEvent]:
     """Return the Events about a cluster and its pods, oldest first. Raises ApiError."""
     pods = re.compile(rf"{re.escape(cluster)}-\d+-\d+")  # Must match names.pod_name.
-    of_cluster = await _list(kube, namespace, f"involvedObject.kind={KIND},involvedObject.name={cluster}")
+    of_cluster = await _list(kube, namespace, {"involvedObject.kind": KIND, "involvedObject.name": cluster})
     of_pods = [
         one
-        for one in await _list(kube, namespace, "involvedObject.kind=Pod")
+        for one in await _list(kube, namespace, {"involvedObject.kind": "Pod"})
         if pods.fullmatch(str(one["involvedObject"].get("name")))
     ]
     return sorted((_read(one) for one in (*of_cluster, *of_pods)), key=lambda one: (one.at_s, one.uid))
@@ -61,8 +61,8 @@ def _is_echo(event: Json) -> bool:
     return event.get("reason") == "BackOff" or " " not in str(event.get("message")).removeprefix("Error: ")
 
 
-async def _list(kube: Kube, namespace: str, selector: str) -> list[Json]:
-    answer = await kube.request("GET", EVENTS, namespace, query=[("fieldSelector", selector)])
+async def _list(kube: Kube, namespace: str, fields: dict[str, str]) -> list[Json]:
+    answer = await kube.request("GET", EVENTS, namespace, query=[("fieldSelector", selector_of(fields))])
     items: list[Json] = answer.get("items") or []
     return items
 

@@ -6,9 +6,12 @@ hide fields that a newer API server adds.
 
 from __future__ import annotations
 
+import re
+from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
+from redoubt_operator.kube.errors import ApiError
 from redoubt_operator.model.names import (
     API_VERSION,
     BACKUP_KIND,
@@ -24,6 +27,11 @@ from redoubt_operator.model.observation import Manifest
 
 Json = dict[str, Any]
 
+# No character has a meaning in a URL, and `..` does not match. The Pod proxy needs the colon.
+PATH_SEGMENT: Final = re.compile(r"[a-zA-Z0-9][-._:a-zA-Z0-9]*")
+# No character has a meaning in a label selector or a field selector.
+SELECTOR_WORD: Final = re.compile(r"[-._/a-zA-Z0-9]*")
+
 
 @dataclass(frozen=True, slots=True)
 class Resource:
@@ -33,8 +41,15 @@ class Resource:
     kind: str
     plural: str
 
-    def path(self, namespace: str, name: str = "", subresource: str = "") -> str:
-        """Return the URL path. An empty namespace means all namespaces, or a cluster-scoped kind."""
+    def path(self, namespace: str, name: str | None = None, subresource: str = "") -> str:
+        """Return the URL path. An empty namespace means all namespaces, or a cluster-scoped kind.
+
+        Raises ApiError unless each name is one path segment. An empty name would address the collection.
+        """
+        if namespace:
+            _check(PATH_SEGMENT, namespace, "namespace")
+        if name is not None:
+            _check(PATH_SEGMENT, name, f"{self.kind} name")
         root = f"/apis/{self.api_version}" if "/" in self.api_version else f"/api/{self.api_version}"
         place = f"/namespaces/{namespace}" if namespace else ""
         tail = "".join(f"/{part}" for part in (name, subresource) if part)
@@ -69,3 +84,16 @@ _BY_KIND: Final = {
 def resource_of(manifest: Manifest) -> Resource:
     """Return the resource type of a manifest that the planner rendered."""
     return _BY_KIND[manifest["apiVersion"], manifest["kind"]]
+
+
+def selector_of(wanted: Mapping[str, str]) -> str:
+    """Return the selector for these labels or fields. Raises ApiError for text that would change it."""
+    for word in (*wanted, *wanted.values()):
+        _check(SELECTOR_WORD, word, "name in a selector")
+    return ",".join(f"{key}={value}" for key, value in wanted.items())
+
+
+def _check(form: re.Pattern[str], text: str, noun: str) -> None:
+    if not form.fullmatch(text):
+        message = f"{text!r} is not a valid {noun}"
+        raise ApiError(400, "InvalidName", message, api_message=message)

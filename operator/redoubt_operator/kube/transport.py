@@ -29,6 +29,7 @@ from redoubt_operator.kube.resources import (
     Json,
     Resource,
 )
+from redoubt_operator.kube.scope import check_scope
 from redoubt_operator.kube.tls import ReloadingContext
 from redoubt_operator.model.keyring import redacted
 from redoubt_operator.model.observation import Manifest
@@ -85,7 +86,7 @@ class ApiTransport:
         verb: str,
         resource: Resource,
         namespace: str = "",
-        name: str = "",
+        name: str | None = None,
         subresource: str = "",
         *,
         query: list[tuple[str, str]] | None = None,
@@ -98,6 +99,7 @@ class ApiTransport:
 
         A write that timed out is not retried. The next reconcile sees whether the write took effect.
         """
+        check_scope(verb, resource, namespace)
         path = resource.path(namespace, name, subresource)
         is_write = verb != "GET"
         if timeout_s is None:
@@ -128,6 +130,7 @@ class ApiTransport:
 
         For a TLS-only port, pass `pod` as `https:<name>`.
         """
+        check_scope("GET", PODS, namespace)
         proxied = PODS.path(namespace, f"{pod}:{port}", "proxy") + path
         return (await self._send("GET", PODS, proxied, query, None, "*/*", timeout_s)).decode(
             errors="replace"
@@ -139,6 +142,7 @@ class ApiTransport:
         """Return the last log lines of a Pod's container, or of its previous instance."""
         query = [("tailLines", str(lines)), ("previous", str(is_previous).lower())]
         query += [("container", container)] if container else []
+        check_scope("GET", PODS, namespace)
         path = PODS.path(namespace, pod, "log")
         return (await self._send("GET", PODS, path, query, None, "*/*", READ_TIMEOUT_S)).decode(
             errors="replace"
@@ -167,6 +171,7 @@ class ApiTransport:
                 data=None if body is None else json.dumps(body),
                 headers={"Content-Type": content_type} | ({"Authorization": login} if login else {}),
                 timeout=aiohttp.ClientTimeout(total=timeout_s),
+                allow_redirects=False,  # The Pod proxy relays the redirects of a tenant's server.
                 proxy=self._connections.proxy,
                 proxy_headers=configuration.proxy_headers,
                 server_hostname=configuration.tls_server_name,

@@ -34,6 +34,7 @@ from redoubt_operator.model.observation import (
 )
 from redoubt_operator.model.timestamps import seconds
 from redoubt_operator.observe.connection_secret import secret_text
+from redoubt_operator.observe.objects import read_secret
 from redoubt_operator.observe.ownership import as_foreign, is_own, is_retained_secret
 from redoubt_operator.resource.tls import Tls, TlsMode
 from redoubt_operator.servers.tls import TlsSettings, client_context
@@ -94,9 +95,7 @@ class CertificateReader:
         wanted = (given or names.ca_secret_name(meta.name), names.certificate_name(meta.name))
         copy_name = names.retained_ca_name(meta.name)
         (source, mounted), copy, issuance = await asyncio.gather(
-            asyncio.gather(
-                *(self._or_unknown(self._kube.get(SECRETS, meta.namespace, name)) for name in wanted)
-            ),
+            asyncio.gather(*(read_secret(self._kube, meta.namespace, name) for name in wanted)),
             _nothing() if given else self._or_unknown(self._kube.get(SECRETS, meta.namespace, copy_name)),
             self._issuance(meta, services) if is_issued else _nothing(),
         )

@@ -15,6 +15,7 @@ from redoubt_operator.kube.client import Kube
 from redoubt_operator.kube.errors import ApiError
 from redoubt_operator.kube.resources import (
     ENDPOINT_SLICES,
+    SECRETS,
     Json,
     Resource,
 )
@@ -32,6 +33,7 @@ from redoubt_operator.model.observation import (
 )
 from redoubt_operator.observe import projection
 from redoubt_operator.observe.ownership import as_foreign, is_own
+from redoubt_operator.resource import references
 
 T = TypeVar("T")
 
@@ -42,6 +44,13 @@ async def or_unknown(request: Awaitable[T]) -> Seen[T]:
         return await request
     except ApiError as error:
         return Unknown(str(error), time.time())
+
+
+async def read_secret(kube: Kube, namespace: str, name: str) -> Seen[Json | None]:
+    """Read a Secret that a spec names. A malformed name means a missing Secret, so that repairs continue."""
+    if not references.OBJECT.matches(name):
+        return None
+    return await or_unknown(kube.get(SECRETS, namespace, name))
 
 
 async def list_labelled(

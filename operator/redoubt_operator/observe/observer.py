@@ -62,7 +62,13 @@ from redoubt_operator.observe.certificates import CertificateReader, version_of
 from redoubt_operator.observe.connection_secret import observe_connection_secret
 from redoubt_operator.observe.job_pods import observe_archive, observe_restore
 from redoubt_operator.observe.nodes import NodeReader
-from redoubt_operator.observe.objects import list_labelled, observe_endpoints, or_unknown, split_by_owner
+from redoubt_operator.observe.objects import (
+    list_labelled,
+    observe_endpoints,
+    or_unknown,
+    read_secret,
+    split_by_owner,
+)
 from redoubt_operator.observe.ownership import is_own, names_wanted
 from redoubt_operator.observe.passwords import PasswordReader, observe_user_secrets
 from redoubt_operator.observe.pod_warnings import warnings
@@ -215,7 +221,7 @@ class Observer:
     ]:
         """Read the password Secret, the password record, the users' Secrets and the connection Secret."""
         return await asyncio.gather(
-            or_unknown(self._kube.get(SECRETS, meta.namespace, _secret_name(meta.name, spec))),
+            read_secret(self._kube, meta.namespace, _secret_name(meta.name, spec)),
             or_unknown(self._kube.get(SECRETS, meta.namespace, password_record_name(meta.name))),
             observe_user_secrets(self._kube, Key(meta.namespace, meta.name), spec),
             observe_connection_secret(self._kube, meta),

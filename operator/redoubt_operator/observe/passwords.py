@@ -12,7 +12,6 @@ from typing import Final
 
 from redoubt_operator.kube.client import Kube
 from redoubt_operator.kube.resources import (
-    SECRETS,
     Json,
 )
 from redoubt_operator.model.keyring import Keyring
@@ -26,7 +25,7 @@ from redoubt_operator.model.observation import (
 )
 from redoubt_operator.model.password_record import RecordSecret, read_record_secret
 from redoubt_operator.observe import projection
-from redoubt_operator.observe.objects import or_unknown
+from redoubt_operator.observe.objects import read_secret
 from redoubt_operator.resource.spec import ClusterSpec, InvalidSpec
 
 PASSWORDS_MAX: Final = 32  # Remembered while there is no password record.
@@ -75,7 +74,7 @@ async def observe_user_secrets(
     if isinstance(spec, InvalidSpec) or not spec.users:
         return {}
     names = sorted({user.password_secret_name for user in spec.users if not user.is_passwordless})
-    found = await asyncio.gather(*(or_unknown(kube.get(SECRETS, key.namespace, name)) for name in names))
+    found = await asyncio.gather(*(read_secret(kube, key.namespace, name) for name in names))
     return {
         name: one if one is None or isinstance(one, Unknown) else projection.user_secret(one)
         for name, one in zip(names, found, strict=True)

@@ -11,14 +11,14 @@ from collections.abc import Mapping
 
 from redoubt_operator.certificates.reading import UnusableCertificate, certificates_of, join_pem
 from redoubt_operator.kube.client import Kube
-from redoubt_operator.kube.resources import SECRETS, Json
+from redoubt_operator.kube.resources import Json
 from redoubt_operator.model.certificate import CA_BUNDLE
 from redoubt_operator.model.keyring import Keyring
 from redoubt_operator.model.observation import Seen, Unknown
 from redoubt_operator.model.sites import SiteSecrets
 from redoubt_operator.observe import projection
 from redoubt_operator.observe.certificates import version_of
-from redoubt_operator.observe.objects import or_unknown
+from redoubt_operator.observe.objects import read_secret
 from redoubt_operator.resource.spec import ClusterSpec, InvalidSpec
 
 
@@ -30,7 +30,7 @@ async def observe_site_secrets(
         return None, {}
     names = [one for one in (spec.sites.password_secret_name, spec.sites.ca_secret_name) if one]
     found: list[Json | None] = []
-    for one in await asyncio.gather(*(or_unknown(kube.get(SECRETS, namespace, name)) for name in names)):
+    for one in await asyncio.gather(*(read_secret(kube, namespace, name) for name in names)):
         if isinstance(one, Unknown):
             return one, {}
         found.append(one)

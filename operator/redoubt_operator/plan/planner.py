@@ -95,6 +95,7 @@ from redoubt_operator.plan.status.cluster_conditions import not_ready_requeue_s
 from redoubt_operator.plan.status.cluster_status import (
     build_invalid_status,
     build_status,
+    report_bad_references,
     report_invalid_spec,
 )
 from redoubt_operator.plan.tls.certificates import reconcile_certificate
@@ -125,6 +126,7 @@ def plan(
     effective = with_tls_phase(with_mounted_secret(spec, seen), seen, seen.pods, now_s)
     view = build_view(effective, seen, seen.pods, seen.claims)
     draft = Draft(restore=bootstrap_status(spec, seen), ends_voting=step.ends_voting)
+    report_bad_references(user_spec, draft)
     view = with_maintenance_window(effective, view, draft, now_s)
     working = last_working_spec(user_spec, effective, view, origin.text)
     view = with_surge_capacity(effective, view, now_s)

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from redoubt_operator.resource import duration
+from redoubt_operator.resource import duration, references
 from redoubt_operator.resource.field_metadata import about
 from redoubt_operator.resource.stores import Store, check_store
 
@@ -31,7 +31,7 @@ class Archive:
         metadata=about(
             "Name of a Secret whose `key` entry holds the output of `redoubt-backup key`. The public key is "
             "sufficient. If unset, the archive is not encrypted.",
-            min_length=1,
+            refers_to=references.OBJECT,
             max_length=253,
         ),
     )

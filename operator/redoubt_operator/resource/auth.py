@@ -9,7 +9,7 @@ from enum import StrEnum
 from typing import Final
 
 from redoubt_operator.model.names import MEMBER_USER, OPERATOR_USER, SECRET_KEY
-from redoubt_operator.resource import duration
+from redoubt_operator.resource import duration, references
 from redoubt_operator.resource.field_metadata import about
 
 # A rotation takes several commands on every member, and applications must pick up the new password.
@@ -41,13 +41,17 @@ class Auth:
         metadata=about(
             "Name of a Secret that holds the password of the `default` user. If unset, "
             "the operator generates the Secret `<cluster>-auth`.",
-            min_length=1,
+            refers_to=references.OBJECT,
             max_length=253,
         ),
     )
     secret_key: str = field(
         default=SECRET_KEY,
-        metadata=about("Key of the password in the Secret `secretName`.", min_length=1, max_length=253),
+        metadata=about(
+            "Key of the password in the Secret `secretName`.",
+            refers_to=references.SECRET_ENTRY,
+            max_length=253,
+        ),
     )
     keep_previous_for: str = field(
         default="1h",

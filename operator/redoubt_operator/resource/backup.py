@@ -10,6 +10,7 @@ from typing import Final
 from zoneinfo import ZoneInfo
 
 from redoubt_operator.model.timestamps import seconds
+from redoubt_operator.resource import references
 from redoubt_operator.resource.field_metadata import about
 from redoubt_operator.resource.replica_of import ReplicaOf, check_replica_of
 from redoubt_operator.resource.stores import Store, check_store
@@ -35,7 +36,7 @@ class BackupSpec:
         metadata=about(
             "Name of the RedoubtCluster to back up, in the same namespace.",
             required=True,
-            min_length=1,
+            refers_to=references.OBJECT,
             max_length=40,
         ),
     )
@@ -49,7 +50,7 @@ class BackupSpec:
             "Name of a Secret whose `key` entry holds the output of `redoubt-backup key`. The public key is "
             "sufficient to create a backup, but not to verify or restore the backup. If unset, the backup "
             "is not encrypted.",
-            min_length=1,
+            refers_to=references.OBJECT,
             max_length=253,
         ),
     )
@@ -123,7 +124,9 @@ class FromBackup:
     name: str | None = field(
         default=None,
         metadata=about(
-            "Name of the backup in the store. Optional if `time` is set.", min_length=1, max_length=200
+            "Name of the backup in the store. Optional if `time` is set.",
+            refers_to=references.STORED_BACKUP,
+            max_length=200,
         ),
     )
     time: str | None = field(
@@ -151,7 +154,7 @@ class FromBackup:
         default=None,
         metadata=about(
             "Name of a Secret whose `key` entry holds the private key that decrypts the backup.",
-            min_length=1,
+            refers_to=references.OBJECT,
             max_length=253,
         ),
     )

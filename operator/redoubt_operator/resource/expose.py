@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Final
 
+from redoubt_operator.resource import references
 from redoubt_operator.resource.field_metadata import about
 
 DOMAIN: Final = re.compile(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)+")
@@ -46,7 +47,7 @@ class Gateway:
         metadata=about(
             "Name of the Gateway. The Gateway needs a TLS listener in Passthrough mode.",
             required=True,
-            min_length=1,
+            refers_to=references.OBJECT,
             max_length=253,
         ),
     )
@@ -64,7 +65,7 @@ class Gateway:
         default=None,
         metadata=about(
             "Namespace of the Gateway. If unset, the cluster's namespace is used.",
-            min_length=1,
+            refers_to=references.OBJECT,
             max_length=63,
         ),
     )
@@ -72,7 +73,7 @@ class Gateway:
         default=None,
         metadata=about(
             "Name of the listener to attach to, if the Gateway has several listeners.",
-            min_length=1,
+            refers_to=references.OBJECT,
             max_length=253,
         ),
     )

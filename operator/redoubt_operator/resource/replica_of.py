@@ -7,6 +7,7 @@ import re
 from dataclasses import dataclass, field
 from typing import Final
 
+from redoubt_operator.resource import references
 from redoubt_operator.resource.field_metadata import about
 
 ADDRESS: Final = re.compile(r".+:\d{1,5}")
@@ -22,7 +23,7 @@ class SourceTls:
             "Name of a Secret whose `ca.crt` entry verifies the source's certificate. If unset, the system "
             "CA bundle is used.",
             renamed="caSecretName",
-            min_length=1,
+            refers_to=references.OBJECT,
             max_length=253,
         ),
     )
@@ -30,7 +31,7 @@ class SourceTls:
         default=None,
         metadata=about(
             "Name of a `kubernetes.io/tls` Secret with the client certificate, if the source requires mTLS.",
-            min_length=1,
+            refers_to=references.OBJECT,
             max_length=253,
         ),
     )
@@ -65,7 +66,7 @@ class ReplicaOf:
         default=None,
         metadata=about(
             "Name of a Secret whose `password` entry holds the source's password.",
-            min_length=1,
+            refers_to=references.OBJECT,
             max_length=253,
         ),
     )

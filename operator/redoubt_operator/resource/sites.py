@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from redoubt_operator.model.names import SITE_USER
+from redoubt_operator.resource import references
 from redoubt_operator.resource.field_metadata import about
 from redoubt_operator.resource.users import User
 
@@ -74,7 +75,7 @@ class Sites:
         metadata=about(
             "Secret whose `password` is the same at every site.",
             required=True,
-            min_length=1,
+            refers_to=references.OBJECT,
             max_length=253,
         ),
     )
@@ -82,7 +83,7 @@ class Sites:
         default=None,
         metadata=about(
             "Secret whose `ca.crt` verifies the other sites. Defaults to the CA of `tls`.",
-            min_length=1,
+            refers_to=references.OBJECT,
             max_length=253,
         ),
     )

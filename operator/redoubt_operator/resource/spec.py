@@ -13,6 +13,7 @@ from enum import StrEnum
 from typing import Any, Final, TypeAlias, cast
 
 from redoubt_operator.model.names import GROUP
+from redoubt_operator.resource import references
 from redoubt_operator.resource.archive import Archive, check_archive
 from redoubt_operator.resource.auth import Auth, check_auth
 from redoubt_operator.resource.autoscaling import Autoscaling, check_autoscaling
@@ -135,6 +136,7 @@ class Storage:
         metadata=about(
             "Name of the StorageClass. If unset, the default StorageClass is used. Changing this field "
             "replaces the members in a rolling update.",
+            refers_to=references.OBJECT_OR_NONE,
             max_length=253,
         ),
     )
@@ -212,19 +214,27 @@ class PodTemplate(PodExtensions):
         metadata=about("Image pull policy of the main container.", enum=("Always", "IfNotPresent", "Never")),
     )
     priority_class_name: str | None = field(
-        default=None, metadata=about("Name of the Pods' PriorityClass.", max_length=253)
+        default=None,
+        metadata=about(
+            "Name of the Pods' PriorityClass.", refers_to=references.OBJECT_OR_NONE, max_length=253
+        ),
     )
     service_account_name: str | None = field(
         default=None,
         metadata=about(
-            "Name of the Pods' ServiceAccount. The ServiceAccount token is not mounted.", max_length=253
+            "Name of the Pods' ServiceAccount. The ServiceAccount token is not mounted.",
+            refers_to=references.OBJECT_OR_NONE,
+            max_length=253,
         ),
     )
     scheduler_name: str | None = field(
         default=None, metadata=about("Name of the scheduler for the Pods.", max_length=253)
     )
     runtime_class_name: str | None = field(
-        default=None, metadata=about("Name of the Pods' RuntimeClass.", max_length=253)
+        default=None,
+        metadata=about(
+            "Name of the Pods' RuntimeClass.", refers_to=references.OBJECT_OR_NONE, max_length=253
+        ),
     )
     user: str | None = field(
         default=None,
@@ -485,6 +495,8 @@ class ClusterSpec:
     )
     config_mistakes: tuple[ConfigMistake, ...] = ()
     """The directives that `read_spec` has removed from `config`. Not an API field."""
+    bad_references: tuple[str, ...] = ()
+    """A message for each malformed name of another object. Not an API field."""
 
     @property
     def members_per_shard(self) -> int:
@@ -515,7 +527,8 @@ def read_spec(raw: Mapping[str, Any]) -> ClusterSpec | InvalidSpec:
             spec = replace(spec, shards=1)
         has_tls = spec.tls.mode is not TlsMode.OFF
         config, mistakes = split_config(spec.config, has_tls=has_tls)
-        spec = replace(spec, config=config, config_mistakes=mistakes)
+        bad_references = tuple(references.bad_references(ClusterSpec, raw))
+        spec = replace(spec, config=config, config_mistakes=mistakes, bad_references=bad_references)
         check_auth(spec.auth, (user.name for user in spec.users), faults)
         check_tls(raw.get("tls") or {}, faults)
         _check_template(spec.pod_template, "spec.podTemplate", faults)

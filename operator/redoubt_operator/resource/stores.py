@@ -8,6 +8,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, fields
 from typing import Any, Final
 
+from redoubt_operator.resource import references
 from redoubt_operator.resource.field_metadata import about
 from redoubt_operator.resource.parsing import camel
 
@@ -38,7 +39,7 @@ def _ca_secret_name() -> Any:
             "Name of a Secret whose `ca.crt` entry verifies the endpoint's certificate. If unset, the "
             "system CA bundle is used.",
             renamed="caSecretName",
-            min_length=1,
+            refers_to=references.OBJECT,
             max_length=253,
         ),
     )
@@ -62,7 +63,7 @@ class Role:
         metadata=about(
             "Name of the ServiceAccount whose token may assume the role.",
             required=True,
-            min_length=1,
+            refers_to=references.OBJECT,
             max_length=253,
         ),
     )
@@ -85,7 +86,7 @@ class WorkloadIdentity:
         metadata=about(
             "Name of the ServiceAccount that is bound to the cloud identity.",
             required=True,
-            min_length=1,
+            refers_to=references.OBJECT,
             max_length=253,
         ),
     )
@@ -113,7 +114,7 @@ class S3:
             "Name of a Secret with `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY` and, optionally, "
             "`AWS_SESSION_TOKEN`. Only backup, archive and restore Pods receive the credentials. Set one of "
             "this field, `role` and `workloadIdentity`.",
-            min_length=1,
+            refers_to=references.OBJECT,
             max_length=253,
         ),
     )
@@ -162,7 +163,7 @@ class Gcs:
         metadata=about(
             "Name of a Secret whose `GOOGLE_SERVICE_ACCOUNT_KEY` entry holds a service account key in JSON "
             "format. Only backup, archive and restore Pods receive the credentials.",
-            min_length=1,
+            refers_to=references.OBJECT,
             max_length=253,
         ),
     )
@@ -196,7 +197,7 @@ class Azure:
         metadata=about(
             "Name of a Secret with `AZURE_STORAGE_ACCOUNT_NAME`, and either `AZURE_STORAGE_ACCOUNT_KEY` or "
             "`AZURE_STORAGE_SAS_TOKEN`. Only backup, archive and restore Pods receive the credentials.",
-            min_length=1,
+            refers_to=references.OBJECT,
             max_length=253,
         ),
     )
@@ -233,7 +234,7 @@ class Store:
         metadata=about(
             "Name of a PersistentVolumeClaim to use instead of an object store. Backup, archive and restore "
             "Pods mount the volume.",
-            min_length=1,
+            refers_to=references.OBJECT,
             max_length=253,
         ),
     )

@@ -10,6 +10,7 @@ from enum import IntEnum, StrEnum
 from typing import Any, Final
 
 from redoubt_operator.model.names import PORT_CLIENT
+from redoubt_operator.resource import references
 from redoubt_operator.resource.field_metadata import about
 
 
@@ -72,20 +73,21 @@ class IssuerRef:
     """A reference to a cert-manager issuer."""
 
     name: str = field(
-        default="", metadata=about("Name of the issuer.", required=True, min_length=1, max_length=253)
+        default="",
+        metadata=about("Name of the issuer.", required=True, refers_to=references.OBJECT, max_length=253),
     )
     kind: str = field(
         default="Issuer",
         metadata=about(
             "Kind of the issuer: `Issuer` (in the cluster's namespace), `ClusterIssuer`, or an external "
             "issuer kind in `group`.",
-            min_length=1,
+            refers_to=references.KIND,
             max_length=63,
         ),
     )
     group: str = field(
         default="cert-manager.io",
-        metadata=about("API group of the issuer.", min_length=1, max_length=253),
+        metadata=about("API group of the issuer.", refers_to=references.OBJECT, max_length=253),
     )
 
 
@@ -107,7 +109,7 @@ class Tls:
             "Name of a `kubernetes.io/tls` Secret with `tls.crt`, `tls.key` and `ca.crt` for the members. "
             "If neither this field nor `issuerRef` is set, the operator issues a certificate from a "
             "self-signed CA.",
-            min_length=1,
+            refers_to=references.OBJECT,
             max_length=253,
         ),
     )

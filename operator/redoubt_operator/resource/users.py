@@ -7,6 +7,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 
 from redoubt_operator.model.names import REQUESTED_USER_PREFIX
+from redoubt_operator.resource import references
 from redoubt_operator.resource.acl_rules import CERTIFICATE_RULE, fault_of
 from redoubt_operator.resource.field_metadata import about
 from redoubt_operator.resource.user_limits import Limits
@@ -30,7 +31,7 @@ class User:
             "Name of the Secret with the user's passwords. Every value in the Secret is a valid password, "
             "so old and new passwords can overlap during a rotation. Required unless `acl` has a `cert=` "
             "rule.",
-            min_length=1,
+            refers_to=references.OBJECT,
             max_length=253,
         ),
     )

@@ -22,6 +22,7 @@ from redoubt_operator.act.limit_ranges import fit_to_namespace
 from redoubt_operator.kube.client import Kube
 from redoubt_operator.kube.errors import ApiError
 from redoubt_operator.kube.resources import BACKUPS, CLUSTERS, PODS, SCHEDULES, Json, Resource
+from redoubt_operator.kube.scope import confined_to
 from redoubt_operator.model import names
 from redoubt_operator.model.observation import ContainerState, JobPod, Manifest
 from redoubt_operator.model.timestamps import seconds
@@ -33,6 +34,7 @@ from redoubt_operator.plan.core.jobs import Phase, read_job_status
 from redoubt_operator.plan.manifests.job_resources import with_observed_size
 from redoubt_operator.resource.backup import BackupSpec, ScheduleSpec, check_schedule
 from redoubt_operator.resource.parsing import read_object
+from redoubt_operator.resource.references import bad_references
 from redoubt_operator.resource.spec import InvalidSpec
 from redoubt_operator.resource.spec_in_effect import spec_in_effect
 from redoubt_operator.resource.stores import check_store
@@ -115,7 +117,8 @@ class BackupController:
             return
         meta = projection.cluster_meta(resource)
         try:
-            await step(resource, *rest)
+            with confined_to(meta.namespace):
+                await step(resource, *rest)
         except ApiError as error:
             if error.is_conflict or error.is_not_found:
                 return  # The resource has changed or is gone. The next reconcile sees its new state.
@@ -264,6 +267,7 @@ def read_backup(resource: Manifest) -> BackupSpec | InvalidSpec:
     faults: list[str] = []
     spec = read_object(BackupSpec, resource.get("spec") or {}, "spec", faults)
     if spec is not None and not faults:
+        faults += bad_references(BackupSpec, resource["spec"])
         check_store(spec.store, "spec.store", faults)
     return InvalidSpec(tuple(faults)) if faults or spec is None else spec
 
@@ -273,6 +277,7 @@ def read_schedule(resource: Manifest) -> ScheduleSpec | InvalidSpec:
     faults: list[str] = []
     spec = read_object(ScheduleSpec, resource.get("spec") or {}, "spec", faults)
     if spec is not None and not faults:
+        faults += bad_references(ScheduleSpec, resource["spec"])
         check_schedule(spec, faults)
         check_store(spec.backup.store, "spec.backup.store", faults)
     return InvalidSpec(tuple(faults)) if faults or spec is None else spec

@@ -21,6 +21,7 @@ from redoubt_operator.act.execute import Executor, Failure
 from redoubt_operator.kube.client import Kube
 from redoubt_operator.kube.errors import ApiError
 from redoubt_operator.kube.resources import CLUSTERS, Json
+from redoubt_operator.kube.scope import confined_to
 from redoubt_operator.model.actions import (
     JoinSite,
     Plan,
@@ -160,7 +161,8 @@ class Reconciler:
         """Reconcile one cluster. Return the requeue delay in seconds, or None if the cluster is gone."""
         begun_s = time.perf_counter()
         try:
-            requeue_after_s = await self._reconcile(key)
+            with confined_to(key.namespace):
+                requeue_after_s = await self._reconcile(key)
         except Exception:
             self._metrics.reconciles.labels("failed").inc()
             raise

@@ -23,6 +23,7 @@ from redoubt_operator.act.object_steps import NameTaken
 from redoubt_operator.kube.client import Kube
 from redoubt_operator.kube.errors import ApiError
 from redoubt_operator.kube.resources import CLUSTERS, SECRETS, USERS, Json
+from redoubt_operator.kube.scope import confined_to
 from redoubt_operator.model.connection import Endpoint
 from redoubt_operator.model.custom_metadata import CustomMetadata
 from redoubt_operator.model.keyring import digest_of
@@ -39,6 +40,7 @@ from redoubt_operator.observe import projection
 from redoubt_operator.observe.ownership import is_own_user_secret
 from redoubt_operator.observe.secret_watch import PERIOD_S, READS_AT_ONCE_MAX, READS_PER_S_MAX
 from redoubt_operator.plan.status.requested_user_status import requested_user_status
+from redoubt_operator.resource import references
 from redoubt_operator.resource.parsing import read_object
 from redoubt_operator.resource.user_resource import UserSpec
 
@@ -159,8 +161,9 @@ class UserController:
         details = {"resource": f"{user.meta.namespace}/{user.meta.name}"}
         try:
             async with gate:
-                if self._may_act() and (decision := await self._advance(user)):
-                    await self._write_status(user, decision)
+                with confined_to(user.meta.namespace):
+                    if self._may_act() and (decision := await self._advance(user)):
+                        await self._write_status(user, decision)
         except ApiError as error:
             if not error.is_conflict and not error.is_not_found:
                 log.warning("Cannot reconcile a RedoubtUser", extra=details | {"error": str(error)})
@@ -204,7 +207,7 @@ class UserController:
 
     async def _undecided(self, user: _User) -> UserDecision | None:
         cluster = user.cluster
-        if not self._is_watched(cluster) or await self._kube.get(CLUSTERS, *cluster) is None:
+        if not await self._exists(cluster):
             message = (
                 f"RedoubtCluster {cluster} does not exist in a namespace that the operator watches. "
                 "Check spec.clusterName and spec.clusterNamespace."
@@ -215,6 +218,13 @@ class UserController:
             return None  # An operator restart does not change the status.
         message = f"Waiting for RedoubtCluster {cluster}. If this persists, check the cluster's status."
         return UserDecision(user.request, UserReason.PENDING, message)
+
+    async def _exists(self, cluster: Key) -> bool:
+        """Look for a user's cluster. This is the only request that may leave the user's namespace."""
+        if not self._is_watched(cluster) or not all(map(references.OBJECT.matches, cluster)):
+            return False
+        with confined_to(cluster.namespace):
+            return await self._kube.get(CLUSTERS, *cluster) is not None
 
     async def _write_status(self, user: _User, decision: UserDecision) -> None:
         status = requested_user_status(user.resource, decision, time.time())

@@ -215,6 +215,13 @@ def report_invalid_spec(origin: SpecOrigin, draft: Draft) -> None:
         draft.block(Blocker(INVALID_SPEC, "; ".join(origin.faults), hint, is_stalling=True))
 
 
+def report_bad_references(spec: ClusterSpec, draft: Draft) -> None:
+    """Add the blocker for malformed names. It must precede the blockers for the missing objects."""
+    if spec.bad_references:
+        hint = "Correct the name. A Secret must be in the namespace of the RedoubtCluster."
+        draft.block(Blocker("InvalidReference", "; ".join(spec.bad_references), hint, is_stalling=True))
+
+
 def build_invalid_status(spec: InvalidSpec, seen: Observation, now_s: float) -> dict[str, Any]:
     """Return the status of a cluster without any valid spec: the previous one, marked as Stalled."""
     message = "; ".join(spec.messages)

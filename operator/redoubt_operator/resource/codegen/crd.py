@@ -270,6 +270,8 @@ def _value_schema(hint: Any, keywords: dict[str, Any]) -> Schema:
         return {**quantity_schema(), **_only(keywords, "maxLength")}
     if keywords.get("duration"):
         return _number_or_text(duration.PATTERN)
+    if "refers_to" in keywords:
+        return {"type": "string", "pattern": keywords["refers_to"].pattern, **_only(keywords, "maxLength")}
     return {"type": "string", **_only(keywords, "enum", "minLength", "maxLength")}
 
 
