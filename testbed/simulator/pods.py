@@ -76,7 +76,7 @@ class PodProcess(ProcessHook):
     def clock_us(self) -> int:
         is_slow = self.world.costs.random() < SLOW_STEP_SHARE
         self.now_us += SLOW_STEP_US if is_slow else STEP_US
-        return self.now_us + self.world.now_ms * 1000
+        return self.now_us + self.host.clock.read(self.world.now_ms) * 1000
 
     def unreclaimable_bytes(self) -> int:
         node = self.host.node
@@ -111,7 +111,7 @@ class PodWorld(World):
 
     def create_node(self, host: Host, config: Config, random: Random) -> Node:
         process = PodProcess(self, host)
-        node = Node(config, random, self.now_ms, process.clock_us)
+        node = Node(config, random, host.clock.read(self.now_ms), process.clock_us)
         node.state.process = process
         self._nodes.append(node)
         self._plan_gaps(host, node)
@@ -181,7 +181,7 @@ class PodWorld(World):
 
     def _is_stalled(self, near: End) -> bool:
         peer = near.other.host
-        return peer is not None and (peer.is_frozen or self._pair(near, near.other) in self.cuts)
+        return peer is not None and (peer.is_frozen or not self.are_linked(near.address, peer.address))
 
     def _drain_links(self) -> None:
         for near in [one for one in self._backed_up if one.is_closed or not self._is_stalled(one)]:

@@ -10,15 +10,15 @@ Faults are methods:
 - `kill` is SIGKILL. Bytes already sent still arrive, then streams end and new connections are refused.
 - `start` restarts a process with the same address and disk. `lose_disk` erases the disk.
 - `freeze` and `thaw` are SIGSTOP and SIGCONT. The kernel still accepts data, but the process reads nothing.
-- `cut` and `heal` start and end a partition. Bytes are held for retransmission, and dials time out.
+- `power_off` ends a process without any notice to its peers, and loses unsynced writes.
+- `stall_disk` blocks a process in its next write. `Host.fsync_ms` slows the background fsyncs.
+- `Host.clock` can drift, and `network.py` has the faults of the links.
 
 The design follows the simulators of FoundationDB and TigerBeetle. The properties are in tests/sim.
 """
 
 from __future__ import annotations
 
-import heapq
-from collections import deque
 from collections.abc import Callable
 from functools import partial
 from random import Random
@@ -28,31 +28,25 @@ from redoubt.interfaces import (
     LANE_CLIENT,
     LISTEN_BUS,
     LISTEN_CLIENT,
-    AppendFile,
     Close,
-    CloseFile,
     CloseListener,
     Dial,
     Effect,
     Exit,
-    FindFiles,
     Link,
     OpenListener,
     ReadFile,
-    RemoveFile,
     RunInThread,
-    SaveFile,
     SyncFile,
-    WriteFile,
 )
 from redoubt.node import Node
-from testbed.simulator.hosts import End, Host, Stream
+from testbed.simulator import files
+from testbed.simulator.hosts import CLIENTS, End, Host, Stream
+from testbed.simulator.network import Network
+from testbed.simulator.network import NotInTime as NotInTime
 
 CLIENT_PORT = 6379
 BUS_PORT = 16379
-# One-way latency. Traffic between zones reaches this value.
-LATENCY_MS_MAX = 2
-LATENCY_BITS = LATENCY_MS_MAX.bit_length()
 # The time between two slices of a file, if files are read in slices.
 READ_SLICE_MS = 10
 DAY_MS = 86_400_000
@@ -60,30 +54,18 @@ DAY_MS = 86_400_000
 THREAD_JOB_MS = 10
 
 
-class NotInTime(AssertionError):
-    """A condition did not come true. A client may catch this, but not a violated invariant."""
-
-
-class World:
+class World(Network):
     """The hosts, the network between them, and the clock."""
 
     def __init__(self, seed: int, start_ms: int = 1_700_000_000_000) -> None:
-        self.random = Random(seed)
-        self.now_ms = start_ms
+        super().__init__(seed, start_ms)
         self.hosts: dict[str, Host] = {}
         # Every disk that a process could start from, including unmounted disks.
         self.disks: list[dict[str, bytes]] = []
-        self.cuts: set[frozenset[str]] = set()
-        self.held: list[tuple[frozenset[str], Callable[[], None]]] = []
-        # Extra latency by pair of hosts.
-        self.delays_ms: dict[frozenset[str], int] = {}
         # If set, files are read in slices of this size, and ticks run between the slices.
         self.read_slice_bytes = 0
         # The number of deliveries so far. Each is a point at which a test can inject a fault.
         self.deliveries = 0
-        # Pending events by time, in scheduling order, and a heap of those times.
-        self._events: dict[int, deque[Callable[[], None]]] = {}
-        self._times_ms: list[int] = []
         # The hosts that ran during the current event. No other host can have changed.
         self.turned: dict[str, Host] = {}
         # Invariant checks, called after every event.
@@ -117,9 +99,12 @@ class World:
         """Start a host's process from the contents of its disk."""
         host = self.hosts[address]
         assert host.node is None, f"{address} runs already"
+        for end in host.ends:  # After a power failure, the new kernel resets the old connections.
+            self._end_stream(end)
+        host.ends = {}
         host.incarnation += 1
         host.exit_code = None
-        host.is_frozen = False
+        host.is_frozen = host.is_blocked = host.is_off = False
         config = Config()
         directives = {
             "cluster-enabled": "yes",
@@ -135,7 +120,7 @@ class World:
         host.drafts = {}
         host.is_dying = False
         host.node = self.create_node(host, config, Random(self.random.getrandbits(64)))
-        host.node.start(host.disk.get(config.cluster_config_file, b""), self.now_ms)
+        host.node.start(host.disk.get(config.cluster_config_file, b""), host.clock.read(self.now_ms))
         self._turn(host)
         self._schedule_tick(host)
 
@@ -145,7 +130,7 @@ class World:
 
     def create_node(self, host: Host, config: Config, random: Random) -> Node:
         """Return a server without memory and CPU time. `testbed.simulator.pods` models both."""
-        return Node(config, random, self.now_ms)
+        return Node(config, random, host.clock.read(self.now_ms))
 
     def kill(self, address: str) -> None:
         """Kill the process as SIGKILL does. Unflushed replies are lost, and sent bytes still arrive."""
@@ -172,7 +157,7 @@ class World:
             if host.is_frozen:
                 host.deferred.append(deliver)
                 return
-            host.node.begin_shutdown(None, False, False, self.now_ms)
+            host.node.begin_shutdown(None, False, False, host.clock.read(self.now_ms))
             self._turn(host)
 
         self.after(0, deliver)
@@ -183,6 +168,14 @@ class World:
         host.node = None
         host.listening = set()
         host.ends = {}
+
+    def power_off(self, address: str) -> None:
+        """Stop a machine until `start`. Peers see no close and no refusal until then."""
+        host = self.hosts[address]
+        host.node, host.is_off = None, True
+        host.listening, host.deferred = set(), []
+        host.page_cache.lose(host.disk, self.random)
+        self.drop_unsent()
 
     def lose_disk(self, address: str) -> None:
         """Erase a host's files, as when a Pod without a volume is replaced."""
@@ -203,9 +196,18 @@ class World:
             self._events[self.now_ms].rotate(len(deferred))
         self._schedule_tick(host)
 
-    def cut(self, first: str, second: str) -> None:
-        """Partition two hosts from one another."""
-        self.cuts.add(frozenset((first, second)))
+    def stall_disk(self, address: str) -> None:
+        """Block the process in its next write to a file, with its replies unsent, until `resume_disk`."""
+        self.hosts[address].is_disk_stalled = True
+
+    def resume_disk(self, address: str) -> None:
+        """End a disk stall, and finish the blocked event-loop iteration."""
+        host = self.hosts[address]
+        host.is_disk_stalled = False
+        if host.is_blocked and host.node is not None:
+            host.is_blocked = False
+            self.thaw(address)
+            self._finish_turn(host, host.node)
 
     def drop_unsent(self) -> None:
         """Discard the bytes that a partition holds from processes that have ended, as a power loss does."""
@@ -216,68 +218,30 @@ class World:
             isinstance(event, partial) and event.func == self._arrive and not event.args[0].other.is_alive()
         )
 
-    def heal(self) -> None:
-        """End every partition, and deliver the held events."""
-        self.cuts.clear()
-        held, self.held = self.held, []
-        for _pair, event in held:
-            self.after(0, event)
-        if held:  # Data that is due in this millisecond was sent later, and TCP does not reorder.
-            self._events[self.now_ms].rotate(len(held))
-
     # -- time
 
-    def after(self, delay_ms: int, event: Callable[[], None]) -> None:
-        """Schedule an event."""
-        at_ms = self.now_ms + delay_ms
-        if at_ms not in self._events:
-            self._events[at_ms] = deque()
-            heapq.heappush(self._times_ms, at_ms)
-        self._events[at_ms].append(event)
-
-    def run(self, duration_ms: int) -> None:
-        """Run the simulation for this long."""
-        self._run_until_ms(self.now_ms + duration_ms, lambda: False)
-
-    def run_until(self, condition: Callable[[], bool], limit_ms: int, what: str = "") -> int:
-        """Run the simulation until the condition holds, and return the elapsed milliseconds."""
-        began_ms = self.now_ms
-        if not self._run_until_ms(self.now_ms + limit_ms, condition):
-            raise NotInTime(f"not within {limit_ms} ms: {what or condition}")
-        return self.now_ms - began_ms
-
-    def _run_until_ms(self, end_ms: int, condition: Callable[[], bool]) -> bool:
-        while not condition():
-            if not self._times_ms or self._times_ms[0] > end_ms:
-                self.now_ms = end_ms
-                return condition()
-            self.now_ms = self._times_ms[0]
-            events = self._events[self.now_ms]
-            event = events.popleft()
-            if not events:
-                del self._events[heapq.heappop(self._times_ms)]
-            self.turned.clear()
-            event()
-            for watcher in self.watchers:
-                watcher(self)
-        return True
+    def _handle(self, event: Callable[[], None]) -> None:
+        self.turned.clear()
+        event()
+        for watcher in self.watchers:
+            watcher(self)
 
     def _schedule_tick(self, host: Host, due_ms: int = 0) -> None:
         incarnation = host.incarnation
         host.tickers += 1
         ticker = host.tickers
-        host.tick_due_ms = max(due_ms, self.now_ms + 1)
+        host.tick_due_ms = max(due_ms, host.clock.read(self.now_ms) + 1)
 
         def tick() -> None:
             if host.node is None or host.incarnation != incarnation or host.is_frozen:
                 return
             if host.tickers != ticker:
                 return
-            host.node.tick(self.now_ms)
+            host.node.tick(host.clock.read(self.now_ms))
             host.tick_due_ms = host.node.next_tick_ms() + DAY_MS  # `_turn` schedules the next tick.
             self._turn(host)
 
-        self.after(host.tick_due_ms - self.now_ms, tick)
+        self.after(host.clock.wait_ms(host.tick_due_ms, self.now_ms), tick)
 
     # -- one event-loop iteration of one process
 
@@ -301,7 +265,7 @@ class World:
         lanes.
         """
         node = host.node
-        if node is None:
+        if node is None or host.is_blocked:
             return
         self.turned[host.address] = host
         while effects := node.take_effects():
@@ -309,12 +273,16 @@ class World:
                 self._fulfil(host, node, effect)
         if host.node is not node:
             return
-        node.state.replication.before_flush(self.now_ms)
+        node.state.replication.before_flush(host.clock.read(self.now_ms))
         if node.state.log.is_dirty:
-            node.state.log.flush(self.now_ms)
+            node.state.log.flush(host.clock.read(self.now_ms))
             effects, node.state.effects = node.state.effects, []
             for effect in effects:
                 self._fulfil(host, node, effect)
+        if not host.is_blocked:
+            self._finish_turn(host, node)
+
+    def _finish_turn(self, host: Host, node: Node) -> None:
         is_held = node.state.replication.holds_replies()
         self._flush(host, node, is_held)
         if host.exit_code is not None or host.is_dying:
@@ -352,36 +320,13 @@ class World:
                         self._close(end)
 
     def _fulfil(self, host: Host, node: Node, effect: Effect) -> None:
-        host.page_cache.note(effect, host.disk)
         if isinstance(effect, Dial):
             self._dial(host, effect)
-        elif isinstance(effect, SaveFile):
-            host.disk[effect.path] = b"".join(effect.chunks)
-            effect.job.done("", self.now_ms)
-        elif isinstance(effect, WriteFile):
-            host.drafts[effect.path] = host.drafts.get(effect.path, b"") + b"".join(effect.chunks)
-            if effect.is_last:
-                host.disk[effect.path] = host.drafts.pop(effect.path)
-                effect.job.done("", self.now_ms)
-        elif isinstance(effect, AppendFile):
-            host.disk[effect.path] = b"".join((host.disk.get(effect.path, b"")[: effect.at], *effect.chunks))
-            effect.job.done("", self.now_ms)
-        elif isinstance(effect, (SyncFile, CloseFile)):
-            effect.job.done("", self.now_ms)
-        elif isinstance(effect, FindFiles):
-            start = f"{effect.directory}/{effect.prefix}"
-            for path in sorted(path for path in host.disk if path.startswith(start)):
-                effect.job.chunk(path.rpartition("/")[2].encode(), self.now_ms)
-            effect.job.done("", self.now_ms)
-        elif isinstance(effect, RemoveFile):
-            host.drafts.pop(effect.path, None)
-            if not effect.is_temporary:
-                host.disk.pop(effect.path, None)
         elif isinstance(effect, Close):
             if isinstance(effect.link.handle, End):
                 self._close(effect.link.handle)
             else:
-                effect.link.owner.closed(effect.link, self.now_ms)
+                effect.link.owner.closed(effect.link, host.clock.read(self.now_ms))
         elif isinstance(effect, RunInThread):
             self._compute(host, node, effect)
         elif isinstance(effect, OpenListener):
@@ -390,9 +335,21 @@ class World:
             host.listening.discard(effect.kind)
         elif isinstance(effect, ReadFile):
             self._read(host, node, effect, host.disk.get(effect.path), 0)
-        else:
-            assert isinstance(effect, Exit), effect
+        elif isinstance(effect, Exit):
             host.exit_code = effect.code
+        elif isinstance(effect, SyncFile) and (host.fsync_ms or host.is_disk_stalled):
+            self.after(host.fsync_ms, partial(self._end_fsync, host, node, effect))
+        else:
+            files.perform(host, effect, host.clock.read(self.now_ms))
+            if host.is_disk_stalled and isinstance(effect, files.BLOCKING):
+                host.is_blocked = host.is_frozen = True
+
+    def _end_fsync(self, host: Host, node: Node, effect: SyncFile) -> None:
+        if host.node is node and (host.is_frozen or host.is_disk_stalled):
+            self.after(THREAD_JOB_MS, partial(self._end_fsync, host, node, effect))
+        elif host.node is node:
+            files.perform(host, effect, host.clock.read(self.now_ms))
+            self._turn(host)
 
     def _compute(self, host: Host, node: Node, effect: RunInThread) -> None:
         """Run a job now and report the result later, so that commands can arrive in between."""
@@ -401,7 +358,7 @@ class World:
             if host.node is node and host.is_frozen:
                 self.after(THREAD_JOB_MS, report)
             elif host.node is node:
-                effect.job.done("", self.now_ms)
+                effect.job.done("", host.clock.read(self.now_ms))
                 self._turn(host)
 
         effect.job.run()
@@ -411,9 +368,11 @@ class World:
         """Hand the next slice of a file to its reader, and schedule the slice after it."""
         end = at + (self.read_slice_bytes or len(data or b""))
         if data:
-            effect.job.chunk(data[at:end], self.now_ms)
+            effect.job.chunk(data[at:end], host.clock.read(self.now_ms))
         if data is None or end >= len(data):
-            effect.job.done("" if data is not None else "No such file or directory", self.now_ms)
+            effect.job.done(
+                "" if data is not None else "No such file or directory", host.clock.read(self.now_ms)
+            )
             return
 
         def go_on() -> None:
@@ -424,29 +383,6 @@ class World:
         self.after(READ_SLICE_MS, go_on)
 
     # -- the network
-
-    def _latency_ms(self) -> int:
-        while (drawn := self.random.getrandbits(LATENCY_BITS)) > LATENCY_MS_MAX:
-            pass
-        return drawn
-
-    def _across(self, near: End, far: End, event: Callable[[], None]) -> None:
-        """Deliver an event to the far end in order, or hold it back while the hosts are partitioned."""
-        delay_ms = self.delays_ms.get(self._pair(near, far), 0) if self.delays_ms else 0
-        far.deliver_ms = max(far.deliver_ms, self.now_ms + self._latency_ms() + delay_ms)
-        self.after(far.deliver_ms - self.now_ms, partial(self._unless_cut, near, far, event))
-
-    def _unless_cut(self, near: End, far: End, event: Callable[[], None]) -> None:
-        if self.cuts and (pair := self._pair(near, far)) in self.cuts:
-            self.held.append((pair, event))
-        else:
-            event()
-
-    @staticmethod
-    def _pair(near: End, far: End) -> frozenset[str]:
-        return frozenset(
-            (near.host.address if near.host else "client", far.host.address if far.host else "client")
-        )
 
     def _send(self, near: End, data: bytes) -> None:
         if near.host is None or not self._is_dying(near.host):
@@ -459,7 +395,8 @@ class World:
             if far.on_arrival is not None:
                 far.on_arrival()
         elif far.is_alive():
-            self._on(far, lambda node, link: node.received(link, data, self.now_ms))
+            host = far.host
+            self._on(far, lambda node, link: node.received(link, data, host.clock.read(self.now_ms)))
 
     @staticmethod
     def _is_dying(host: Host) -> bool:
@@ -478,7 +415,7 @@ class World:
         if host is not None and link is not None and end in host.ends:
             del host.ends[end]
         if host is not None and link is not None and host.node is not None and end.is_alive():
-            host.node.closed(link, self.now_ms)
+            host.node.closed(link, host.clock.read(self.now_ms))
 
     def _end_stream(self, end: End) -> None:
         end.is_closed = True
@@ -493,11 +430,13 @@ class World:
                     far.on_arrival()
                 return
 
+            host = far.host
+
             def tell(node: Node, link: Link) -> None:
                 far.is_closed = True
                 if far.host is not None and far in far.host.ends:
                     del far.host.ends[far]
-                node.closed(link, self.now_ms)
+                node.closed(link, host.clock.read(self.now_ms))
 
             self._on(far, tell)
 
@@ -507,25 +446,24 @@ class World:
         incarnation = host.incarnation
         target = self.hosts.get(dial.host)
         kind = {CLIENT_PORT: LISTEN_CLIENT, BUS_PORT: LISTEN_BUS}.get(dial.port)
-        pair = frozenset((host.address, dial.host))
 
         def fail(is_refused: bool) -> None:
             if host.node is not None and host.incarnation == incarnation and not dial.link.is_closed:
                 dial.link.is_closed = True
-                host.node.failed(dial.link, is_refused, self.now_ms)
+                host.node.failed(dial.link, is_refused, host.clock.read(self.now_ms))
                 self._turn(host)
 
         def connect() -> None:
             if host.node is None or host.incarnation != incarnation or dial.link.is_closed:
                 return
-            if target is None or pair in self.cuts:
+            if target is None or target.is_off or not self.are_linked(host.address, dial.host):
                 self.after(dial.timeout_ms, lambda: fail(False))
             elif kind is None or kind not in target.listening or target.node is None:
                 self.after(self._latency_ms(), lambda: fail(True))
             else:
                 self._connect(host, target, kind, dial.link)
 
-        self.after(self._latency_ms(), connect)
+        self.after(self._latency_ms() + self._retransmission_ms(host.address, dial.host), connect)
 
     def _connect(self, host: Host, target: Host, kind: int, link: Link) -> None:
         near, far = End(host, link), End(target, None)
@@ -536,14 +474,14 @@ class World:
         link.local = f"{host.address}:{port}"
         link.handle = near
         host.ends[near] = None
-        self._on(near, lambda node, dialled: node.opened(dialled, self.now_ms))
+        self._on(near, lambda node, dialled: node.opened(dialled, host.clock.read(self.now_ms)))
 
     def _accept(self, target: Host, far: End, kind: int, peer: str) -> None:
         def accept() -> None:
             if target.node is None or not far.is_alive():
                 return
             local = f"{target.address}:{CLIENT_PORT if kind == LISTEN_CLIENT else BUS_PORT}"
-            far.link = target.node.accepted(kind, peer, local, self.now_ms)
+            far.link = target.node.accepted(kind, peer, local, target.clock.read(self.now_ms))
             far.link.handle = far
             target.ends[far] = None
             self._turn(target)
@@ -555,12 +493,13 @@ class World:
 
     # -- clients of the tests
 
-    def connect(self, address: str, kind: int = LISTEN_CLIENT) -> End | None:
-        """Open a client connection to a host. Return None if the host refuses."""
+    def connect(self, address: str, kind: int = LISTEN_CLIENT, origin: str = CLIENTS) -> End | None:
+        """Open a client connection to a host. Return None if the host refuses. Cuts apply to `origin`."""
         target = self.hosts.get(address)
         if target is None or target.node is None or LISTEN_CLIENT not in target.listening:
             return None
         near, far = End(None, None), End(target, None)
+        near.address = origin
         Stream(near, far)
         self._accept(target, far, kind, "10.9.9.9:40000")
         return near
