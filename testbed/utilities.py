@@ -23,6 +23,7 @@ DEBIAN_PACKAGES: Final = {
     "docker-registry": ("docker-registry",),
     "haproxy": ("haproxy",),
     "ip": ("iproute2",),
+    "jq": ("jq",),
     "nft": ("nftables",),
     "php": ("php-redis", "php-cli"),
     "prometheus": ("prometheus",),

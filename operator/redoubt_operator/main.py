@@ -220,7 +220,7 @@ class Leadership:
             executor,
             metrics,
             lambda: election.transitions,
-            election.raise_transitions,
+            lambda: election.renewed_at_s,
             self._console_state,
             self._users,
         )

@@ -158,7 +158,7 @@ async def life(
     observer = Observer(kube, links, monitor, watch_nodes=True)
     executor = Executor(kube, links, Recorder(kube, "test"), metrics, lambda: True, boundary)
     reconciler = Reconciler(
-        kube, links, monitor, observer, executor, metrics, lambda: transitions, lambda _: None
+        kube, links, monitor, observer, executor, metrics, lambda: transitions, time.monotonic
     )
     try:
         while time.monotonic() < until_s and not await is_reached(kube, key):

@@ -240,7 +240,7 @@ async def use_everything(api: FakeApi, kube: Kube, done: set[type[Any]]) -> None
     executor = Executor(
         kube, links, Recorder(kube, "test"), metrics, lambda: True, lambda action, _: done.add(type(action))
     )
-    reconciler = Reconciler(kube, links, monitor, observer, executor, metrics, lambda: 1, lambda _: None)
+    reconciler = Reconciler(kube, links, monitor, observer, executor, metrics, lambda: 1, lambda: 0.0)
     await reconciler.reconcile(Key("ns", "cache"))
     placed = api.objects[f"{CORE}/pods/cache-0-0"]
     placed["spec"]["nodeName"], placed["metadata"]["creationTimestamp"] = "node-1", "2020-01-01T00:00:00Z"

@@ -7,7 +7,6 @@ over the IP address. An error reply that says the wanted state already holds cou
 from __future__ import annotations
 
 from collections.abc import Sequence
-from itertools import count
 from typing import Final, assert_never
 
 from redoubt_operator.model.actions import (
@@ -49,6 +48,7 @@ HANDOVER_DEADLINE_S: Final = 20.0
 # The keys of an open slot return in batches. The next reconcile migrates any remaining keys.
 KEYS_AT_ONCE: Final = 100
 KEY_BATCHES_MAX: Final = 20
+DATABASES_MAX: Final = 10_000  # The largest value of the directive `databases`.
 NO_SUCH_DATABASE: Final = ("ERR DB index is out of range", "ERR SELECT is not allowed")
 MIGRATE_TIMEOUT_MS: Final = 2000
 
@@ -116,7 +116,7 @@ async def hand_over(pool: ConnectionPool, action: Handover) -> None:
 async def _send_keys_back(connection: ServerConnection, slot: int, ip: str, owner: ServerConnection) -> None:
     """Migrate the keys of a slot to its owner, in all databases. Raises CommandRefused if keys remain."""
     try:
-        for database in count():
+        for database in range(DATABASES_MAX):
             try:
                 await connection.call("SELECT", database)
             except CommandRefused as error:

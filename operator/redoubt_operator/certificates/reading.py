@@ -14,12 +14,17 @@ from typing import Any, Final
 
 from cryptography import x509
 from cryptography.exceptions import InvalidSignature
+from cryptography.hazmat.primitives.asymmetric import rsa
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat, load_pem_private_key
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
 from redoubt_operator.model.certificate import CA_BUNDLE, CERTIFICATE, KEY, Certificate, data_of
 
 BYTE_ORDER_MARKS: Final = (codecs.BOM_UTF8, codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
+# These checks block the operator for all clusters, so their input is limited.
+CERTIFICATES_MAX: Final = 500  # A bundle of all public CAs has about 150.
+CHAIN_LENGTH_MAX: Final = 10
+RSA_BITS_MAX: Final = 16384  # OpenSSL's own limit.
 
 
 class UnusableCertificate(Exception):
@@ -78,6 +83,8 @@ def read_ca(secret: Mapping[str, Any]) -> Certificate:
 def certificates_of(secret: Mapping[str, Any], key: str) -> list[x509.Certificate]:
     """Return the certificates under a Secret key. Raises UnusableCertificate if there are none."""
     text = _decoded(secret, key)
+    if text.count(b"-----BEGIN") > CERTIFICATES_MAX:
+        raise UnusableCertificate(f"has more than {CERTIFICATES_MAX} certificates in {key}")
     try:
         found: list[x509.Certificate] = x509.load_pem_x509_certificates(text)
     except ValueError:
@@ -113,8 +120,10 @@ def _decoded(secret: Mapping[str, Any], key: str) -> bytes:
 
 def _check_order(chain: Sequence[x509.Certificate]) -> None:
     """Check that each certificate precedes its issuer. Servers do not start otherwise."""
-    for at, one in enumerate(chain):
-        if one.issuer != one.subject and one.issuer in [other.subject for other in chain[:at]]:
+    subjects: set[x509.Name] = set()
+    for one in chain:
+        subjects.add(one.subject)
+        if one.issuer != one.subject and one.issuer in subjects:
             raise UnusableCertificate(
                 f"has the certificates in {CERTIFICATE} in the wrong order: "
                 f"'{one.subject.rfc4514_string()}' must come before its issuer "
@@ -125,14 +134,25 @@ def _check_order(chain: Sequence[x509.Certificate]) -> None:
 def _check_key(secret: Mapping[str, Any], own: x509.Certificate) -> None:
     text = _decoded(secret, KEY)
     try:
-        key = load_pem_private_key(text, None)
+        # The library's primality tests take many seconds for a large key. This object never signs.
+        key = load_pem_private_key(text, None, unsafe_skip_rsa_key_validation=True)
     except TypeError:
         raise UnusableCertificate(f"has a passphrase-protected {KEY}") from None
     except ValueError:
         raise UnusableCertificate(f"has no PEM private key in {KEY}") from None
+    if isinstance(key, rsa.RSAPrivateKey) and not _is_intact(key.private_numbers()):
+        raise UnusableCertificate(f"has a damaged RSA key in {KEY}")
     form = Encoding.DER, PublicFormat.SubjectPublicKeyInfo
     if key.public_key().public_bytes(*form) != own.public_key().public_bytes(*form):
         raise UnusableCertificate(f"has a {KEY} that does not match the certificate")
+
+
+def _is_intact(key: rsa.RSAPrivateNumbers) -> bool:
+    """Return whether the numbers of an RSA key belong together."""
+    n, e = key.public_numbers.n, key.public_numbers.e
+    if not all(1 < one < 1 << RSA_BITS_MAX for one in (n, e, key.d, key.p, key.q)):
+        return False
+    return key.p * key.q == n and all(e * key.d % (prime - 1) == 1 for prime in (key.p, key.q))
 
 
 def _signers(
@@ -151,6 +171,8 @@ def _signers(
                 f"has a certificate signed by '{name}', which is not in its {CA_BUNDLE}"
             )
         found.append(issuer)
+        if len(found) > CHAIN_LENGTH_MAX:
+            raise UnusableCertificate(f"has a chain of more than {CHAIN_LENGTH_MAX} certificates")
     return found
 
 
@@ -163,7 +185,7 @@ def _has_root(
         passed.append(signer)
         issuers = (one for one in (*authorities, *chain) if one not in passed and _has_signed(one, signer))
         issuer = next(issuers, None)
-        if issuer is None:
+        if issuer is None or len(passed) > CHAIN_LENGTH_MAX:
             return False
         signer = issuer
     return True

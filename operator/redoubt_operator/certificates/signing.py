@@ -50,7 +50,7 @@ def sign_member_certificate(
     ips: tuple[str, ...] = (),
 ) -> tuple[bytes, bytes]:
     """Sign a new certificate for a cluster's members, and return the certificate and key as PEM."""
-    signer = load_pem_private_key(ca_key, None)
+    signer = load_pem_private_key(ca_key, None, unsafe_skip_rsa_key_validation=True)  # RSA is refused.
     assert isinstance(signer, ec.EllipticCurvePrivateKey)
     key = ec.generate_private_key(ec.SECP256R1())
     name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, cluster)])

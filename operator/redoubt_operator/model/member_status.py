@@ -3,8 +3,13 @@
 A field that an older server lacks keeps its default. docs/development/protocol-extensions.md has the fields.
 """
 
+import re
 from dataclasses import dataclass
 from enum import StrEnum
+from typing import Final
+
+# Hints put these names into shell commands, which an administrator may run for a tenant.
+DIVERGED_FILE: Final = re.compile(r"diverged-[-0-9]+\.rdb")
 
 
 class Phase(StrEnum):
@@ -116,7 +121,7 @@ class MemberStatus:
 
     @property
     def kept_files(self) -> tuple[str, ...]:
-        return tuple(filter(None, (self.diverged_files or self.diverged).split(",")))
+        return tuple(filter(DIVERGED_FILE.fullmatch, (self.diverged_files or self.diverged).split(",")))
 
     def has_write(self, write: str) -> bool | None:
         """Return whether the data has another member's `last_write`, or None if the history cannot tell.

@@ -61,7 +61,7 @@ class CertificateReader:
         self._or_unknown = or_unknown
         self._contexts: dict[Key, tuple[str, ssl.SSLContext]] = {}  # With the Secret's resourceVersion.
         self._mounted: dict[Key, Json] = {}  # The last observed Secrets that members mount.
-        # Cached by the versions of both Secrets, because checking a 4096-bit key takes 0.1 s.
+        # Cached by the versions of both Secrets, because the check verifies signatures.
         self._read: dict[Key, tuple[Mapping[str, str], Certificates]] = {}
 
     def forget(self, key: Key) -> None:

@@ -17,6 +17,7 @@ from redoubt_operator.model.observation import ClusterMeta, JobPod, Seen, Unknow
 from redoubt_operator.observe import projection
 from redoubt_operator.observe.objects import or_unknown
 from redoubt_operator.resource.spec import ClusterSpec, InvalidSpec
+from redoubt_operator.servers.http import get_from_pod
 
 PROGRESS_TIMEOUT_S: Final = 1.0
 
@@ -61,14 +62,10 @@ async def progress_of(pod: JobPod) -> Mapping[str, Any]:
     """Return the progress that a Pod reports, or an empty mapping if the Pod does not respond."""
     if not pod.ip:
         return {}
-    host = f"[{pod.ip}]" if ":" in pod.ip else pod.ip
     timeout = aiohttp.ClientTimeout(total=PROGRESS_TIMEOUT_S)
     try:
-        async with (
-            aiohttp.ClientSession(timeout=timeout) as session,
-            session.get(f"http://{host}:{names.PORT_PROGRESS}/") as answer,
-        ):
-            found = await answer.json()
-    except (aiohttp.ClientError, TimeoutError, OSError, ValueError):
+        async with aiohttp.ClientSession(timeout=timeout) as session:
+            body = await get_from_pod(session, pod.ip, names.PORT_PROGRESS, "/")
+    except (aiohttp.ClientError, TimeoutError, OSError):
         return {}
-    return found if isinstance(found, dict) else {}
+    return projection.job_report(body)

@@ -14,7 +14,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import MISSING, dataclass, field, fields, replace
 from typing import Any, Final, get_type_hints
@@ -34,7 +34,7 @@ from redoubt_operator.model.observation import (
     Unknown,
 )
 from redoubt_operator.model.password_record import AclUser, Login
-from redoubt_operator.model.slots import SlotRange
+from redoubt_operator.model.slots import SLOTS, SlotRange
 from redoubt_operator.resource import sites
 from redoubt_operator.servers.connections import (
     DEADLINE_S,
@@ -51,6 +51,9 @@ CONCURRENT_QUERIES_MAX: Final = 128
 # One slot's statistics take a server about 20 us, so one query delays its clients by at most 10 ms.
 SLOTS_PER_QUERY: Final = 512
 SLOT_STATS_DEADLINE_S: Final = 2.0
+# The planner's work grows with these numbers, and a tenant's own image can report any value.
+KNOWN_NODES_MAX: Final = 2000  # The largest cluster has 600 members.
+INTEGER_BITS_MAX: Final = 64
 ELECTION_POLL_S: Final = 0.1  # A healthy master replies before the first poll.
 
 
@@ -229,7 +232,7 @@ def _parsed(reply: Any, read: Any) -> Any:
         return reply
     try:
         return read(reply)
-    except (ValueError, KeyError, IndexError, TypeError, AttributeError) as error:
+    except (ValueError, KeyError, IndexError, TypeError, AttributeError, OverflowError) as error:
         return Unknown(f"invalid reply: {type(error).__name__}: {error}", time.time())
 
 
@@ -272,6 +275,8 @@ def status_of(reply: Reply) -> MemberStatus:
         if kind is None:
             continue
         values[name] = bool(int(text)) if kind is bool else kind(text)
+        if kind is int and values[name].bit_length() > INTEGER_BITS_MAX:
+            raise ValueError(f"{key} is out of range")
     missing = _STATUS_REQUIRED - values.keys()
     if missing:
         raise ValueError(f"fields missing: {', '.join(sorted(missing))}")
@@ -314,7 +319,16 @@ def users_of(reply: Reply) -> Mapping[str, AclUser]:
 
 def known_nodes(reply: Reply) -> tuple[KnownNode, ...]:
     """Parse the reply to CLUSTER NODES."""
-    return tuple(_known_node(line) for line in _text(reply).splitlines() if line)
+    lines = _text(reply).splitlines()
+    if len(lines) > KNOWN_NODES_MAX:
+        raise ValueError(f"expected at most {KNOWN_NODES_MAX} nodes, found {len(lines)}")
+    nodes, slots = [], 0
+    for node in map(_known_node, filter(None, lines)):
+        nodes.append(node)
+        slots += sum(map(len, node.slots))
+        if slots > SLOTS:
+            raise ValueError("the slots of the nodes overlap")
+    return tuple(nodes)
 
 
 def slot_migrations(reply: Reply) -> tuple[SlotMigration, ...]:
@@ -328,7 +342,7 @@ def slot_migrations(reply: Reply) -> tuple[SlotMigration, ...]:
             SlotMigration(
                 name=pairs["name"],
                 operation=pairs["operation"].upper(),
-                slots=tuple(_slot_range(text) for text in pairs["slot_ranges"].split()),
+                slots=_slot_ranges(pairs["slot_ranges"].split()),
                 source_id=pairs["source_node"],
                 target_id=pairs["target_node"],
                 state=pairs["state"].lower(),
@@ -370,7 +384,7 @@ def _known_node(line: str) -> KnownNode:
         master_id="" if master_id == "-" else master_id,
         config_epoch=int(epoch),
         is_connected=link_state == "connected",
-        slots=tuple(_slot_range(text) for text in slots if text and not text.startswith("[")),
+        slots=_slot_ranges(text for text in slots if text and not text.startswith("[")),
         open_slots=tuple(text for text in slots if text.startswith("[")),
         host=host,
         ping_sent_s=int(ping_ms) / 1000,
@@ -378,6 +392,12 @@ def _known_node(line: str) -> KnownNode:
     )
 
 
-def _slot_range(text: str) -> SlotRange:
-    first, _, last = text.partition("-")
-    return SlotRange(int(first), int(last or first))
+def _slot_ranges(texts: Iterable[str]) -> tuple[SlotRange, ...]:
+    ranges, slots = [], 0
+    for text in texts:
+        first, _, last = text.partition("-")
+        one = SlotRange(int(first), int(last or first))
+        if not one.first <= one.last < SLOTS or (slots := slots + len(one)) > SLOTS:
+            raise ValueError("the slots overlap or are out of range")
+        ranges.append(one)
+    return tuple(ranges)

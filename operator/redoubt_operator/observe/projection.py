@@ -62,10 +62,12 @@ from redoubt_operator.model.observation import (
 from redoubt_operator.model.timestamps import seconds
 from redoubt_operator.resource import quantity
 from redoubt_operator.resource.placement import DEFAULT_ZONE_LABEL
+from redoubt_operator.resource.spec import SHARDS_MAX
 from redoubt_operator.resource.topology import Topology
 
 # Cluster Autoscaler and Karpenter set these taints before they drain a node.
 SCALE_DOWN_TAINTS: Final = frozenset({"ToBeDeletedByClusterAutoscaler", "karpenter.sh/disrupted"})
+DIGITS_MAX: Final = 6  # The operator writes no longer number into a label or an annotation.
 USER_PASSWORDS_MAX: Final = 100  # A Secret with more values is probably not a password Secret.
 
 
@@ -130,7 +132,7 @@ def pod(manifest: Manifest) -> Pod:
         name=metadata["name"],
         uid=metadata["uid"],
         resource_version=metadata.get("resourceVersion", ""),
-        shard=_number(labels.get(LABEL_SHARD)),
+        shard=_shard(labels),
         serial=_number(labels.get(LABEL_SERIAL)),
         role_label=labels.get(LABEL_ROLE, ""),
         revision=annotations.get(ANNOTATION_REVISION, ""),
@@ -190,11 +192,11 @@ def job_pod(manifest: Manifest) -> JobPod:
         uid=metadata["uid"],
         resource_version=metadata.get("resourceVersion", ""),
         owner_uid=owners[0] if owners else "",
-        attempt=int(annotations.get(ANNOTATION_ATTEMPT, 1)),
+        attempt=_number(annotations.get(ANNOTATION_ATTEMPT)) or 1,
         revision=str(annotations.get(ANNOTATION_REVISION, "")),
         ip=status.get("podIP", ""),
         exit_code=exit_code,
-        report=_report(str((ended or {}).get("message") or "")),
+        report=job_report(str((ended or {}).get("message") or "")),
         problem=problem,
         is_waiting=bool(waiting),
     )
@@ -207,10 +209,11 @@ def _sidecar_problem(status: Mapping[str, Any], main: str) -> str:
     return next(filter(None, failures), "")
 
 
-def _report(text: str) -> Mapping[str, Any]:
+def job_report(text: str | bytes) -> Mapping[str, Any]:
+    """Parse the progress or the final report of a job Pod. Anything but a JSON object counts as empty."""
     try:
         report = json.loads(text)
-    except ValueError:
+    except (ValueError, RecursionError):
         return {}
     return report if isinstance(report, dict) else {}
 
@@ -261,7 +264,7 @@ def claim(manifest: Manifest) -> Claim:
         name=metadata["name"],
         uid=metadata["uid"],
         resource_version=metadata.get("resourceVersion", ""),
-        shard=_number(labels.get(LABEL_SHARD)),
+        shard=_shard(labels),
         serial=_number(labels.get(LABEL_SERIAL)),
         size_requested=((spec.get("resources") or {}).get("requests") or {}).get("storage", ""),
         class_name=str(spec.get("storageClassName") or ""),
@@ -427,5 +430,11 @@ def _named(items: list[Mapping[str, Any]] | None, name: str) -> Mapping[str, Any
     return next((item for item in items or [] if item.get("name") == name), {})
 
 
+def _shard(labels: Mapping[str, str]) -> int | None:
+    """Return the shard in a label. The highest one decides for how many shards a reconcile works."""
+    shard = _number(labels.get(LABEL_SHARD))
+    return shard if shard is not None and shard < SHARDS_MAX else None
+
+
 def _number(label: str | None) -> int | None:
-    return int(label) if label is not None and label.isdecimal() else None
+    return int(label) if label is not None and label.isdecimal() and len(label) <= DIGITS_MAX else None

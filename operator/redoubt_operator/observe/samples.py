@@ -18,6 +18,8 @@ from redoubt_operator.model.sample import Sample
 
 # With a scrape every 5 s, rates cover the last minute.
 SCRAPES_KEPT: Final = 13
+# A server's counters have 64 bits. Sums and rates of such values stay finite.
+VALUE_MAX: Final = 2.0**64
 
 USED: Final = "redis_memory_used_bytes"
 LIMIT: Final = "redis_memory_max_bytes"
@@ -92,6 +94,8 @@ def read_series(text: str) -> dict[str, float]:
         try:
             value = float(rest[0])
         except (IndexError, ValueError):
+            continue
+        if not abs(value) <= VALUE_MAX:  # NaN fails every comparison.
             continue
         values[name] = values.get(name, 0.0) + value
         if name == KEYS and FIRST_DATABASE not in line:

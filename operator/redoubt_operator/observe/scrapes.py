@@ -41,13 +41,12 @@ from redoubt_operator.observe.samples import (
     History,
     read_series,
 )
+from redoubt_operator.servers.http import get_from_pod
 from redoubt_operator.servers.tls import TlsSettings
 from redoubt_operator.telemetry.metrics import Metrics, PodSample
 
 log = logging.getLogger(__name__)
 
-# The requested series take a few hundred bytes. A much longer response is not from a Redoubt server.
-RESPONSE_BYTES_MAX: Final = 1 << 20
 SCRAPE_DEADLINE_S: Final = 1.0  # A slower server's sample is unknown.
 SCRAPED_AT_ONCE_MAX: Final = 64
 CLUSTERS_AT_ONCE_MAX: Final = 64
@@ -251,7 +250,7 @@ class Monitor:
                 now_s = time.monotonic()
                 due = [one for one in self._watched.items() if one[1].due_at_s <= now_s]
                 first = heapq.nsmallest(CLUSTERS_AT_ONCE_MAX, due, key=lambda one: one[1].due_at_s)
-                await asyncio.gather(*(self._scrape_cluster(*one) for one in first))
+                await asyncio.gather(*(self._scrape_guarded(*one) for one in first))
                 await self._sleep_until_due()
 
     async def _sleep_until_due(self) -> None:
@@ -263,6 +262,13 @@ class Monitor:
                 await self._woken.wait()
         except TimeoutError:
             pass
+
+    async def _scrape_guarded(self, key: Key, watched: _Watched) -> None:
+        try:
+            await self._scrape_cluster(key, watched)
+        except Exception:  # The metrics of one cluster must not end the operator.
+            log.exception("Scrape failed", extra={"cluster": str(key)})
+            self._schedule(watched, watched.interval_s)
 
     async def _scrape_cluster(self, key: Key, watched: _Watched) -> None:
         begun_s = time.monotonic()
@@ -300,18 +306,9 @@ class Monitor:
             return Unknown("the metrics scraper has not started", time.time())
         if target.has_certificate and encryption is None:
             return Unknown("the operator has no client certificate for this cluster", time.time())
-        host = f"[{target.ip}]" if ":" in target.ip else target.ip
-        url = f"{'http' if encryption is None else 'https'}://{host}:{self._port}/metrics?{query}"
-        context, name = (True, None) if encryption is None else (encryption.context, encryption.host)
         try:
-            async with self._gate, session.get(url, ssl=context, server_hostname=name) as response:
-                if response.status != 200:
-                    raise aiohttp.ClientError(f"HTTP status {response.status}")
-                body = b""
-                async for chunk in response.content.iter_any():
-                    body += chunk
-                    if len(body) > RESPONSE_BYTES_MAX:
-                        raise aiohttp.ClientError("the response exceeds 1 MiB")
+            async with self._gate:
+                body = await get_from_pod(session, target.ip, self._port, f"/metrics?{query}", encryption)
         except (aiohttp.ClientError, TimeoutError, OSError) as error:
             self._metrics.scrapes.labels("failed").inc()
             return Unknown(str(error) or "timed out", time.time())

@@ -15,6 +15,8 @@ from redoubt_operator.resource.restart_values import expected_value
 from redoubt_operator.resource.tls import SET_BY_TLS
 
 DIRECTIVE_NAME: Final = "^[a-z][a-z0-9-]*$"
+# The operator reads its own redis.conf back with str.splitlines, which also splits at the last three.
+CONTROL_OR_BREAK: Final = re.compile(r"[\x00-\x1f\x85\u2028\u2029]")
 SHOWN_LENGTH_MAX: Final = 64  # The API server does not limit the length of a name.
 
 
@@ -42,7 +44,7 @@ def _mistake(name: str, value: object, managed: tuple[str, ...]) -> ConfigMistak
     elif not re.fullmatch(DIRECTIVE_NAME, name):
         cause = "a directive name has only lowercase letters, digits and hyphens"
         hint = "Correct the name in spec.config, or remove the directive."
-    elif not isinstance(value, str) or any(character < " " for character in value):
+    elif not isinstance(value, str) or CONTROL_OR_BREAK.search(value):
         cause, hint = "its value is not one line of text", "Remove tabs and line breaks from the value."
     elif expected := expected_value(name, value):
         cause, hint = f"the value {value!r} is invalid", f"Set spec.config.{name} to {expected}."

@@ -9,6 +9,7 @@ from decimal import Decimal
 from typing import Final
 
 SYNTAX: Final = "must be a number. Write 1Gi or 1G instead of 1GB"
+LENGTH_MAX: Final = 64  # The time to match and convert a number grows with the square of its length.
 
 _FORM: Final = re.compile(
     r"^([+-]?(?:[0-9]+\.?[0-9]*|\.[0-9]+))(Ki|Mi|Gi|Ti|Pi|Ei|n|u|m|k|M|G|T|P|E|[eE][+-]?[0-9]{1,3})?$"
@@ -35,7 +36,7 @@ _FACTORS: Final = {
 
 def parse(text: str) -> Decimal | None:
     """Return the value of a quantity, or None if the text is not a quantity."""
-    match = _FORM.match(text)
+    match = _FORM.match(text) if len(text) <= LENGTH_MAX else None
     if match is None:
         return None
     number, suffix = match.groups()

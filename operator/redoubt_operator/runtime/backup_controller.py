@@ -1,10 +1,11 @@
 """Reconcile RedoubtBackups and RedoubtBackupSchedules by polling.
 
 Backups are few and slow, so they have no watch. Every few seconds, the controller lists both kinds from the
-watch cache, and also the backup Pods if a backup is unfinished. `plan/backup/` decides each step. The
+watch cache, and the Pods of unfinished backups. `plan/backup/` decides each step. The
 controller creates a Pod or a resource before it writes the status, so an operator that crashes in between
 finds its work again.
 
+Each namespace advances in its own task, so that the slow Pods or webhooks of one tenant delay no other.
 A missing CRD or missing permissions for backups do not affect clusters.
 """
 
@@ -13,6 +14,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import time
+from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final
 
@@ -43,6 +45,7 @@ from redoubt_operator.telemetry.metrics import BackupHealth, Metrics
 log = logging.getLogger(__name__)
 
 PERIOD_S: Final = 3.0
+WAIT_S: Final = 1.0  # A slower namespace continues in the background.
 CLUSTER_CHECK_S: Final = 30.0  # Reading every schedule's cluster in every interval would load the API server.
 
 
@@ -65,16 +68,24 @@ class BackupController:
         self._image = image
         self._metrics = metrics
         self._health: dict[str, list[BackupHealth]] = {}  # By namespace, as last listed.
+        self._tasks: dict[str, asyncio.Task[None]] = {}  # The namespaces whose step is running.
         self._list_errors: dict[str, str] = {}  # The last logged failure in each namespace.
         self._clusters: set[tuple[str, str]] = set()  # Clusters of schedules that recently existed.
         self._clusters_expire_s = 0.0
 
     async def run(self) -> None:
         """Reconcile all namespaces periodically, until cancelled."""
+        try:
+            await self._poll()
+        finally:
+            for task in self._tasks.values():
+                task.cancel()
+
+    async def _poll(self) -> None:
         while True:
             for namespace in tuple(self._namespaces()):
                 try:
-                    await self.reconcile(namespace)
+                    await self.reconcile(namespace, wait_s=WAIT_S)
                     self._list_errors.pop(namespace, None)
                 except ApiError as error:
                     if self._list_errors.get(namespace) != error.reason:
@@ -84,14 +95,39 @@ class BackupController:
                         )
                     self._list_errors[namespace] = error.reason
             # Only the leader exports the series, so that each alert fires once.
-            served = self._namespaces() if self._may_act() else ()
-            self._metrics.set_backup_health(row for one in served for row in self._health.get(one, ()))
+            served = set(self._namespaces() if self._may_act() else ())
+            rows = (row for own in self._health.values() for row in own)
+            self._metrics.set_backup_health(row for row in rows if served & {"", row.namespace})
             await asyncio.sleep(PERIOD_S)
 
-    async def reconcile(self, namespace: str) -> None:
+    async def reconcile(self, namespace: str, wait_s: float | None = None) -> None:
         """Reconcile the schedules and backups of a namespace, or of all if the name is empty."""
-        backups = await self._kube.list_objects(BACKUPS, namespace, {})
-        schedules = await self._kube.list_objects(SCHEDULES, namespace, {})
+        busy = set(self._tasks)  # The lists may be older than the writes of these tasks.
+        backups = _by_namespace(await self._kube.list_objects(BACKUPS, namespace, {}))
+        schedules = _by_namespace(await self._kube.list_objects(SCHEDULES, namespace, {}))
+        listed = backups.keys() | schedules.keys()
+        for emptied in ({namespace} if namespace else self._health.keys()) - listed:
+            self._health.pop(emptied, None)
+        started = {
+            one: asyncio.create_task(self._advance_guarded(one, schedules[one], backups[one]))
+            for one in sorted(listed - busy)
+        }
+        self._tasks |= started
+        if started:
+            await asyncio.wait(started.values(), timeout=wait_s)
+
+    async def _advance_guarded(self, namespace: str, schedules: list[Json], backups: list[Json]) -> None:
+        try:
+            with confined_to(namespace):
+                await self._advance(namespace, schedules, backups)
+        except ApiError as error:
+            log.warning("Cannot list backup Pods", extra={"namespace": namespace, "error": str(error)})
+        except Exception:  # The objects of one namespace must not end the operator.
+            log.exception("Backup reconcile failed", extra={"namespace": namespace})
+        finally:
+            del self._tasks[namespace]
+
+    async def _advance(self, namespace: str, schedules: list[Json], backups: list[Json]) -> None:
         self._health[namespace] = backup_health(schedules, backups, time.time())
         for schedule in schedules:
             await self._guarded(names.SCHEDULE_KIND, self._schedule, schedule, _made_by(schedule, backups))
@@ -117,8 +153,7 @@ class BackupController:
             return
         meta = projection.cluster_meta(resource)
         try:
-            with confined_to(meta.namespace):
-                await step(resource, *rest)
+            await step(resource, *rest)
         except ApiError as error:
             if error.is_conflict or error.is_not_found:
                 return  # The resource has changed or is gone. The next reconcile sees its new state.
@@ -297,6 +332,13 @@ def _made_by(schedule: Manifest, backups: list[Json]) -> list[Json]:
         if one["metadata"]["namespace"] == namespace
         and (one["metadata"].get("labels") or {}).get(names.LABEL_SCHEDULE) == name
     ]
+
+
+def _by_namespace(resources: list[Json]) -> defaultdict[str, list[Json]]:
+    grouped = defaultdict(list)
+    for one in resources:
+        grouped[one["metadata"]["namespace"]].append(one)
+    return grouped
 
 
 def _key(resource: Manifest) -> tuple[str, str]:

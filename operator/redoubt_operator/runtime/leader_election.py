@@ -61,9 +61,6 @@ class Candidate:
         self._duration_s = duration_s
         self._seen = Record()
         self._seen_at_s = float("-inf")
-        # The lower bound for the transitions. Servers may have seen a higher number than a recreated Lease
-        # has.
-        self._transitions_min = 0
 
     def see(self, record: Record, now_s: float, *, is_held: bool) -> Step:
         """Return the next step for a record that was read at `now_s`.
@@ -86,23 +83,18 @@ class Candidate:
             record,
             holder=self.identity,
             duration_s=self._duration_s,
-            transitions=max(record.transitions + 1, self._transitions_min),
+            transitions=record.transitions + 1,
             acquired_at=now,
             renewed_at=now,
         )
 
     def renewed(self, record: Record, now: str) -> Record:
         """Return the record that renews the Lease."""
-        transitions = max(record.transitions, self._transitions_min)
-        return replace(record, renewed_at=now, transitions=transitions, duration_s=self._duration_s)
+        return replace(record, renewed_at=now, duration_s=self._duration_s)
 
     def released(self, record: Record, now: str) -> Record:
         """Return the record that releases the Lease, so that a standby can acquire it immediately."""
         return replace(record, holder="", duration_s=1, renewed_at=now)
-
-    def raise_transitions(self, seen: int) -> None:
-        """Make future records exceed the number of transitions that a server has seen."""
-        self._transitions_min = max(self._transitions_min, seen + 1)
 
 
 class Election:
@@ -140,13 +132,10 @@ class Election:
         """The Lease's `leaseTransitions`."""
         return self._record.transitions
 
-    def raise_transitions(self, seen: int) -> None:
-        """Raise the transitions above a server's number, which is higher if the Lease was recreated."""
-        if seen > self._record.transitions:
-            log.warning(
-                "Raising leaseTransitions because a server has seen a higher value", extra={"seen": seen}
-            )
-            self._candidate.raise_transitions(seen)
+    @property
+    def renewed_at_s(self) -> float:
+        """When the last successful renewal was sent, on the monotonic clock."""
+        return self._renewed_at_s
 
     async def acquire(self) -> None:
         """Wait until this process holds the Lease."""

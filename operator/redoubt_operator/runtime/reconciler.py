@@ -42,12 +42,14 @@ from redoubt_operator.observe.outages import Outages
 from redoubt_operator.observe.scrapes import Monitor, ScrapeTarget
 from redoubt_operator.plan.auth.users import refusal_key
 from redoubt_operator.plan.backup.archive import archive_lag
+from redoubt_operator.plan.core.draft import WAITING_S
 from redoubt_operator.plan.core.messages import named
 from redoubt_operator.plan.planner import plan
 from redoubt_operator.plan.scaling.hibernation import HIBERNATED, HIBERNATING
 from redoubt_operator.plan.status.shard_table import conditions_held, shards_served
 from redoubt_operator.resource.spec import ClusterSpec, InvalidSpec
 from redoubt_operator.resource.spec_in_effect import spec_in_effect
+from redoubt_operator.runtime.fencing_token import FencingToken
 from redoubt_operator.runtime.scale_target import prepare_scale_target
 from redoubt_operator.runtime.user_controller import UserController
 from redoubt_operator.servers.connections import ConnectionPool
@@ -66,6 +68,7 @@ REQUEUE_AFTER_ACTING_MAX_S: Final = 5.0
 class _Cluster:
     """The state of one cluster between reconciles."""
 
+    token: FencingToken
     outages: Outages = field(default_factory=Outages)
     uids: frozenset[str] = frozenset()
     shards: Mapping[str, int | None] = field(default_factory=dict)  # The shard of each Pod, by uid.
@@ -116,7 +119,7 @@ class Reconciler:
         executor: Executor,
         metrics: Metrics,
         lease_transitions: Callable[[], int],
-        raise_transitions: Callable[[int], None],
+        lease_renewed_at_s: Callable[[], float],
         listener: ReconcileListener | None = None,
         users: UserController | None = None,
     ) -> None:
@@ -127,7 +130,7 @@ class Reconciler:
         self._executor = executor
         self._metrics = metrics
         self._lease_transitions = lease_transitions
-        self._raise_transitions = raise_transitions
+        self._lease_renewed_at_s = lease_renewed_at_s
         self._listener = listener or NullListener()
         self._users = users
         self._clusters: dict[Key, _Cluster] = {}
@@ -176,7 +179,7 @@ class Reconciler:
         if manifest is None:
             self.forget(key)
             return None
-        cluster = self._clusters.setdefault(key, _Cluster())
+        cluster = self._cluster(key)
         spec, origin = spec_in_effect(manifest)
         if not isinstance(spec, InvalidSpec):
             self._kube.generated_secrets.configure(key, spec.object_metadata.secrets.custom)
@@ -184,7 +187,7 @@ class Reconciler:
         if projection.has_new_spec(manifest):
             # A key written to another database just before the edit must block the topology change.
             await self._monitor.catch_up(key, must_be_new=projection.has_new_topology(manifest))
-        observed = await self._observer.observe(manifest, spec, self._lease_transitions(), cluster.masters())
+        observed = await self._observer.observe(manifest, spec, cluster.token.value(), cluster.masters())
         if adopted := await adopt_orphans(self._kube, observed.seen):
             event = RecordEvent("Normal", "Adopted", f"Adopted the ownerless {named('object', adopted)}.")
             await self._executor.run((event,), observed)
@@ -234,6 +237,11 @@ class Reconciler:
         has_failed = any(not isinstance(one.action, OPTIONAL_WRITES) for one in failures)
         return self._requeue_after_s(cluster, wanted, has_failed=has_failed or not is_written)
 
+    def _cluster(self, key: Key) -> _Cluster:
+        if key not in self._clusters:
+            self._clusters[key] = _Cluster(FencingToken(self._lease_transitions, self._lease_renewed_at_s))
+        return self._clusters[key]
+
     def _record_observation(
         self,
         key: Key,
@@ -242,7 +250,7 @@ class Reconciler:
         spec: ClusterSpec | InvalidSpec,
         is_steady: bool,
     ) -> None:
-        """Pass an observation on to the connection pool, the monitor, the election and the metrics."""
+        """Pass an observation on to the connection pool, the monitor, the token and the metrics."""
         if isinstance(seen.pods, Unknown):
             return
         uids = frozenset(pod.uid for pod in seen.pods)
@@ -257,7 +265,7 @@ class Reconciler:
         cluster.nodes = frozenset(pod.node for pod in seen.pods)
         answered = statuses(seen)
         if answered:
-            self._raise_transitions(max(status.lease_transitions for status in answered.values()))
+            cluster.token.see(max(status.lease_transitions for status in answered.values()), time.monotonic())
         targets = [
             ScrapeTarget(
                 pod.uid,
@@ -303,6 +311,8 @@ class Reconciler:
         if acted or has_failed:
             pause_s = REQUEUE_AFTER_ACTING_S * 2.0 ** min(cluster.rounds_alike, 8)
             requeue_after_s = min(requeue_after_s, pause_s, REQUEUE_AFTER_ACTING_MAX_S)
+        if cluster.token.awaits_renewal:
+            requeue_after_s = min(requeue_after_s, WAITING_S)
         measuring_s = cluster.outages.requeue_s(time.time())
         return requeue_after_s if measuring_s is None else min(requeue_after_s, measuring_s)
 

@@ -7,6 +7,8 @@ more afterwards. A key is never processed by two workers at once. There are thre
 - The ordinary lane is for changes and for work in progress. Changes come in bursts, so they settle briefly.
 - The routine lane is for periodic reconciles, so that a thousand of them do not delay a change.
 
+The clusters of one namespace never occupy all workers, because a tenant can make its servers slow.
+
 `Schedule` holds the pure rules, with an explicit clock. `Workqueue` runs the workers.
 """
 
@@ -14,6 +16,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections import Counter
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from enum import IntEnum
@@ -41,6 +44,8 @@ ROUTINE_HANDICAP_S: Final = 120.0
 # Reconciles share one CPU. While a fast or ordinary key is being processed, a routine key starts only if
 # fewer than this many are running.
 ROUTINE_WHILE_BUSY_MAX: Final = 2
+# The share of the workers that the clusters of one namespace may occupy.
+NAMESPACE_SHARE: Final = 0.75
 
 
 class Lane(IntEnum):
@@ -61,12 +66,13 @@ class _Due:
 
 
 class Schedule:
-    """Decides which key is processed next and when, in O(log keys) per operation.
+    """Decides which key is processed next and when.
 
     `now_s` is any monotonic clock.
     """
 
-    def __init__(self, settle_s: float = SETTLE_S) -> None:
+    def __init__(self, settle_s: float = SETTLE_S, working_per_namespace_max: int = KEYS_MAX) -> None:
+        self._working_per_namespace_max = working_per_namespace_max
         self._settle_s = settle_s
         self._order = 0
         self._due: dict[Key, _Due] = {}
@@ -135,9 +141,8 @@ class Schedule:
     def take(self, now_s: float) -> Key | None:
         """Take the next due key: by lane, then by due time, then by order of arrival."""
         for lane in self._open_lanes(now_s):
-            waiting = self._lanes[lane]
-            if waiting and waiting[0][0] <= now_s:
-                key: Key = waiting[0][2]
+            key = self._first_with_room(lane)
+            if key is not None and self._due[key].at_s <= now_s:
                 self._withdraw(key)
                 self._working[key] = None
                 self._took_overdue = lane is Lane.ROUTINE and self._is_routine_overdue(now_s)
@@ -145,6 +150,12 @@ class Schedule:
                     self._working_routine.add(key)
                 return key
         return None
+
+    def _first_with_room(self, lane: Lane) -> Key | None:
+        """Return the first key of a lane whose namespace may have another worker."""
+        working = Counter(key.namespace for key in self._working)
+        full = {name for name, count in working.items() if count >= self._working_per_namespace_max}
+        return next((key for _, _, key in self._lanes[lane] if key.namespace not in full), None)
 
     def _open_lanes(self, now_s: float) -> tuple[Lane, ...]:
         """Return the lanes from which a key may be taken, in priority order."""
@@ -195,8 +206,8 @@ class Schedule:
 
     def next_due_s(self) -> float | None:
         """Return when `take` will next return a key, unless a key is added or released before then."""
-        lanes = (self._lanes[lane] for lane in self._lanes_with_room())
-        return min((waiting[0][0] for waiting in lanes if waiting), default=None)
+        firsts = map(self._first_with_room, self._lanes_with_room())
+        return min((self._due[key].at_s for key in firsts if key is not None), default=None)
 
 
 # Reconciles one key. Returns the requeue delay in seconds, or None for no requeue.
@@ -209,7 +220,8 @@ class Workqueue:
     def __init__(self, work: Work, workers: int, schedule: Schedule | None = None) -> None:
         self._work = work
         self._workers = workers
-        self._schedule = Schedule() if schedule is None else schedule
+        share = max(1, int(workers * NAMESPACE_SHARE))
+        self._schedule = Schedule(working_per_namespace_max=share) if schedule is None else schedule
         self._loop = asyncio.get_running_loop()
         self._woken = asyncio.Event()
         self._tasks: list[asyncio.Task[None]] = []

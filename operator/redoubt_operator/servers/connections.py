@@ -26,6 +26,10 @@ from redoubt_operator.servers.tls import TlsSettings
 
 # For one pipeline of queries, and also for connecting and authenticating.
 DEADLINE_S: Final = 1.0
+# For the replies to one pipeline. ACL LIST is the longest reply, and its users fit in a Secret of 1 MiB.
+REPLY_BYTES_MAX: Final = 4 << 20
+# Each line becomes an object, which takes far more memory and time than its few bytes.
+REPLY_LINES_MAX: Final = 100_000
 # All members of a cluster get the same pipeline, and so do most clusters.
 PIPELINES_CACHED_MAX: Final = 64
 
@@ -68,6 +72,7 @@ class ServerConnection(asyncio.Protocol):
         self._on_closed = on_closed
         self._decoder = ReplyDecoder()
         self._waiting: deque[asyncio.Future[Reply]] = deque()
+        self._received_bytes = self._received_lines = 0  # Since the last time that no reply was due.
         self._transport: asyncio.Transport | None = None
         self.user = ""  # The accepted user (empty for `default`) and password.
         self.password = ""
@@ -80,12 +85,18 @@ class ServerConnection(asyncio.Protocol):
         self._transport = cast(asyncio.Transport, transport)  # uvloop's transports do not inherit from it.
 
     def data_received(self, data: bytes) -> None:
-        self._decoder.feed(data)
+        self._received_bytes += len(data)
+        self._received_lines += data.count(b"\n")
         try:
+            if self._received_bytes > REPLY_BYTES_MAX or self._received_lines > REPLY_LINES_MAX:
+                raise ProtocolError(b"the reply is too large")
+            self._decoder.feed(data)
             while not isinstance(reply := self._decoder.next(), NeedMore):
                 if not self._waiting:
                     raise ProtocolError(b"a reply to nothing")
                 future = self._waiting.popleft()
+                if not self._waiting:
+                    self._received_bytes = self._received_lines = 0
                 if not future.done():
                     future.set_result(reply)
             self._decoder.feed(b"")  # Frees the parsed bytes. Thousands of connections idle for a minute.

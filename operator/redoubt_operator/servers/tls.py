@@ -37,7 +37,8 @@ def client_context(secret: Mapping[str, Any]) -> ssl.SSLContext:
     with _file_in_memory() as file:
         file.write(data[CERTIFICATE] + b"\n" + data[KEY])
         file.flush()
-        context.load_cert_chain(f"/proc/self/fd/{file.fileno()}")
+        # Without a password, OpenSSL would ask the terminal for that of an encrypted key.
+        context.load_cert_chain(f"/proc/self/fd/{file.fileno()}", password=b"")
     return context
 
 

@@ -63,14 +63,6 @@ def test_our_own_lease_is_renewed_without_a_transition() -> None:
     assert candidate.renewed(OTHER, "now").transitions == 4
 
 
-def test_number_that_a_server_has_seen_is_exceeded_at_the_next_renewal() -> None:
-    candidate = Candidate("me")
-    mine = candidate.acquired(Record(), "now")
-    assert mine.transitions == 1
-    candidate.raise_transitions(9)
-    assert candidate.renewed(mine, "later").transitions == 10
-
-
 def test_a_record_survives_a_round_trip_through_a_lease() -> None:
     record = Record("me", 8, 3, "2026-01-01T00:00:00.000000Z", "2026-01-01T00:00:05.000000Z", "12")
     assert record_of(lease_of(record, "ns")) == record

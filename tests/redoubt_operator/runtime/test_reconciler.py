@@ -41,14 +41,12 @@ class World:
         reconciler: Reconciler,
         monitor: Monitor,
         links: ConnectionPool,
-        transitions_seen: list[int],
     ) -> None:
         self.api = api
         self.reconciler = reconciler
         self.monitor = monitor
         self.links = links
         self.ended: list[Key | None] = []
-        self.transitions_seen = transitions_seen
 
     def pods(self) -> list[str]:
         return sorted(path.rpartition("/")[2] for path in self.api.objects if path.startswith(PODS))
@@ -84,7 +82,6 @@ async def world(spec: dict[str, Any]) -> AsyncIterator[World]:
     api.objects[CLUSTER]["metadata"]["generation"] = 1
     async with serve(api) as kube:
         metrics = Metrics()
-        transitions_seen: list[int] = []
         links = ConnectionPool(lambda uid: made.ended.append(made.reconciler.connection_closed(uid)))
         monitor = Monitor(metrics, lambda _: None)
         observer = Observer(kube, links, monitor, watch_nodes=False)
@@ -97,9 +94,9 @@ async def world(spec: dict[str, Any]) -> AsyncIterator[World]:
             executor,
             metrics,
             lambda: 5,
-            transitions_seen.append,
+            time.monotonic,
         )
-        made = World(api, reconciler, monitor, links, transitions_seen)
+        made = World(api, reconciler, monitor, links)
         yield made
         links.close()
 
@@ -192,7 +189,6 @@ def test_end_of_a_masters_link_names_its_cluster_and_the_outage_is_measured() ->
             )
             before_s = time.time()
             await w.reconciler.reconcile(KEY)
-            assert w.transitions_seen == [5]
             pods = {name: w.api.objects[f"{PODS}/{name}"]["metadata"]["uid"] for name in w.pods()}
             assert w.reconciler.failover_candidates_of(pods["cache-0-0"]) == (pods["cache-0-1"],)
             assert w.reconciler.failover_candidates_of(pods["cache-0-1"]) == (), "nobody succeeds a replica"

@@ -13,6 +13,7 @@ from redoubt_operator.resource.maxmemory import MIB
 STEP_BYTES: Final = 64 * MIB
 # No estimate reaches further than this multiple of a memory limit.
 GROWTH_MAX: Final = 4
+STEPS_MAX: Final = 4096  # A spec can ask for exabytes, so very large limits take larger steps.
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,5 +54,7 @@ def _limits(scaling: Autoscaling, size: Size) -> list[int]:
     if scaling.memory is None:
         return []
     lowest, highest = memory_bounds(scaling)
-    steps = range(STEP_BYTES, min(highest, GROWTH_MAX * size.memory_bytes + STEP_BYTES), STEP_BYTES)
+    end = min(highest, GROWTH_MAX * size.memory_bytes + STEP_BYTES)
+    step = STEP_BYTES * (1 + end // (STEP_BYTES * STEPS_MAX))
+    steps = range(step, end, step)
     return sorted({lowest, highest, *(one for one in steps if one > lowest)})
