@@ -90,8 +90,12 @@ class Audited(Pair):
         for host in self.world.hosts.values():
             if host.node is not None:
                 missing = {key for key in missing if host.node.state.keyspaces[0].lookup(key, 0) is None}
-        # A running server overwrites its snapshot and its AOF, so those are no copies of their own.
-        running = [one.disk for one in self.world.hosts.values() if one.node is not None]
+        # A server that has loaded overwrites its snapshot and its AOF, so those are no copies of their own.
+        running = [
+            one.disk
+            for one in self.world.hosts.values()
+            if one.node and not one.node.state.cluster.is_loading
+        ]
         for disk in self.world.disks if missing else ():
             missing -= on_disk(disk, "diverged-" if any(one is disk for one in running) else "")
         return missing

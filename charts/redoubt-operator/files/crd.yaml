@@ -3040,6 +3040,18 @@ spec:
                             at:
                               type: string
                               description: Time of the observation.
+                            claim:
+                              type: string
+                              description: PersistentVolumeClaim of the master, if any.
+                            since:
+                              type: string
+                              description: Time of the first observation at which a replica was not in
+                                sync.
+                            missedBy:
+                              type: array
+                              description: Pods that were not in sync.
+                              items:
+                                type: string
                     dataLost:
                       type: boolean
                       description: Whether all copies of the shard's data are lost. The operator then
@@ -6369,6 +6381,18 @@ spec:
                             at:
                               type: string
                               description: Time of the observation.
+                            claim:
+                              type: string
+                              description: PersistentVolumeClaim of the master, if any.
+                            since:
+                              type: string
+                              description: Time of the first observation at which a replica was not in
+                                sync.
+                            missedBy:
+                              type: array
+                              description: Pods that were not in sync.
+                              items:
+                                type: string
                     dataLost:
                       type: boolean
                       description: Whether all copies of the shard's data are lost. The operator then

@@ -72,6 +72,9 @@ class MemberStatus:
     history: str = ""  # Comma-separated `stream@offset`: where each replication stream of the data ends.
     last_write: str = ""  # `stream@offset`
     silent_replicas: int = 0  # Linked replicas that have stopped acknowledging.
+    in_sync_replicas: int = -1  # Replicas that have recently confirmed the stream. -1 for an older server.
+    in_sync_ids: str = ""  # Their comma-separated node IDs. An older replica does not send its ID.
+    may_be_stale: bool = False  # This replica has no evidence that it kept up with its master to the end.
     write_error: str = ""  # Why the last AOF write or snapshot failed.
     write_refusal: str = ""  # The error that a write would get. It begins with a code such as OOM.
     disk_refuses_writes: int = -1  # 1 if writes fail with MISCONF. -1 for an older server.
@@ -135,6 +138,26 @@ class MemberStatus:
         if known := [int(end) for name, end in ends if name == stream]:
             return int(offset) <= max(known)
         return False if int(offset) > int(ends[0][1]) else None
+
+    def bytes_before(self, write: str) -> int:
+        """Return a lower bound of the stream bytes that the data lacks up to another member's write."""
+        stream, _, offset = write.partition("@")
+        points = (one.partition("@") for one in self.history.split(","))
+        ends = [int(end) for name, _, end in points if name == stream and end.isdecimal()]
+        return max(0, int(offset) - max(ends, default=self.repl_offset)) if offset.isdecimal() else 0
+
+    @property
+    def confirming_ids(self) -> list[str] | None:
+        """The node IDs of this master's in-sync replicas, or None if the master cannot name them all."""
+        ids = list(filter(None, self.in_sync_ids.split(",")))
+        return ids if len(ids) == self.in_sync_replicas else None
+
+    @property
+    def confirming_count(self) -> int | None:
+        """The number of this master's in-sync replicas, or None if the master is too old to tell."""
+        if self.in_sync_replicas >= 0:
+            return self.in_sync_replicas
+        return self.linked_replicas - self.silent_replicas if self.linked_replicas >= 0 else None
 
     @property
     def is_serving(self) -> bool:

@@ -31,6 +31,7 @@ from redoubt_operator.observe.samples import (
     BLOCKED,
     BUSY,
     DEGRADED,
+    IN_SYNC,
     OFFSET,
     QUERY,
     REPLICAS,
@@ -91,6 +92,7 @@ class SampleSummary:
     serves_slots: bool = False
     is_synced: bool = False
     replicas: int = 0
+    replicas_in_sync: float | None = None
     is_busy: bool = False
     refuses_writes: bool = False
     lacks_synchronous_replicas: bool = False
@@ -114,6 +116,7 @@ def summarize(sample: Seen[Sample], history: History | None) -> SampleSummary:
         serves_slots=history.newest(SLOTS) not in (None, 0.0),
         is_synced=history.newest(SYNCED) not in (None, 0.0),
         replicas=int(history.newest(REPLICAS) or 0),
+        replicas_in_sync=history.newest(IN_SYNC),
         is_busy=bool(history.newest(BUSY)),
         refuses_writes=bool(history.newest(WRITES_REFUSED)),
         lacks_synchronous_replicas=bool(history.newest(DEGRADED) or history.newest(BLOCKED)),

@@ -33,6 +33,7 @@ from redoubt_operator.plan.config.standalone import reconcile_standalone
 from redoubt_operator.plan.config.user_limits import reconcile_user_limits
 from redoubt_operator.plan.copies.guard import guard
 from redoubt_operator.plan.copies.ledger import record_discarded_writes
+from redoubt_operator.plan.copies.newer_copy import prefer_newer_copy
 from redoubt_operator.plan.copies.report import report_deleted_volumes
 from redoubt_operator.plan.core.draft import WAITING_S, Draft
 from redoubt_operator.plan.core.view import ClusterView, Shard
@@ -247,7 +248,8 @@ def _repair_shard(
         meet_within_shard(shard, draft)
         fail_over_with_proof(view, shard, draft, now_s)
     elif shard.was_formed:
-        fail_over(view, shard, draft, now_s)
+        if not prefer_newer_copy(spec, view, shard, draft, now_s):
+            fail_over(view, shard, draft, now_s)
     elif not update_unformed_shard(view, shard, draft, now_s):
         assign_first_master(view, shard, draft)
     report_unjoined(view, shard, draft, now_s)

@@ -19,6 +19,7 @@ from redoubt.cluster.bus.failure_detector import FailureListener
 from redoubt.cluster.bus.transport import BusHandler
 from redoubt.cluster.cluster import Cluster
 from redoubt.cluster.failover.claims import raise_epoch
+from redoubt.cluster.failover.stale_copy import note_offset
 from redoubt.cluster.model.nodes import HANDSHAKE, NOADDR, NOFAILOVER, BusLink, ClusterNode
 from redoubt.cluster.wire import messages
 from redoubt.cluster.wire.messages import GossipEntry, Message
@@ -106,6 +107,8 @@ class MessageHandler(BusHandler):
             cluster.file.mark_lazily()
         sender.offset = message.offset
         sender.offset_ms = now_ms
+        if not message.master_id and cluster.state.config.await_role:
+            note_offset(sender, message, now_ms)
         if message.mark_flags & messages.MARK_NOTICE:
             cluster.manual_failover.notice.heard(sender, now_ms)
         if topology.myself.master is sender:

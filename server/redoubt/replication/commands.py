@@ -337,6 +337,8 @@ def replconf(ctx: Session, argv: list[bytes]) -> Reply:
         if option == b"mark":
             return _mark(replication)
         if option == b"member" and replication.quorum is not None:
+            if value.startswith(b"join "):
+                replication.master.peer_for(ctx).node_id = value.split(b" ")[1][:40].decode("latin-1")
             return replication.quorum.handle(value.decode("latin-1"))
         if option == b"search" and ctx.state.config.is_cluster_mode:
             user = argv[at + 3] if len(argv) > at + 3 and argv[at + 2] == b"USER" else b""

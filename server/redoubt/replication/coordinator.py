@@ -96,7 +96,7 @@ class Replication(ReplicationHook):
         return self.stream.history().text()
 
     def copy_status(self) -> list[tuple[str, str | int]]:
-        files = self.replica.diverged_files
+        files, in_sync = self.replica.diverged_files, self.master.in_sync.replicas()
         return [
             ("diverged-files", ",".join(files.names)),
             ("diverged-full", int(files.is_full())),
@@ -105,6 +105,8 @@ class Replication(ReplicationHook):
             ("history", self.history_text()),
             ("last-write", self.stream.last_write().text()),
             ("silent-replicas", self.master.silent_replicas(self.state.now_ms - REPLICA_SILENT_MS)),
+            ("in-sync-replicas", len(in_sync)),
+            ("in-sync-ids", ",".join([peer.node_id for peer in in_sync if peer.node_id])),
         ]
 
     def want_timestamps(self) -> None:

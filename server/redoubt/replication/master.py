@@ -24,6 +24,7 @@ from redoubt.persist.value_types.registry import type_of
 from redoubt.replication.buffer_budget import BufferBudget
 from redoubt.replication.failed_syncs import FailedSyncs
 from redoubt.replication.full_sync import FullSync
+from redoubt.replication.in_sync import InSync
 from redoubt.replication.peer import ONLINE, SENDING, WAITING, Peer, idle_ms
 from redoubt.replication.version_probe import VersionProbe
 from redoubt.resp.replies import Reply
@@ -100,6 +101,7 @@ class Master:
         self._sync_job = self.state.scheduler.register("full_sync", self._feed_syncs)
         self.waiters: list[WaitForReplicas] = []
         self.budget = BufferBudget(stream, self.peers)
+        self.in_sync = InSync(self.peers, self.state.now_ms)
         self.failed_syncs = FailedSyncs()
         # An online replica has queued output and is reading.
         self.is_lagging = False
@@ -218,6 +220,7 @@ class Master:
         """Record a replica's applied and fsynced offsets. `durable_offset` is -1 without an AOF."""
         for peer in self.peers:
             if peer.session is session:
+                self.in_sync.acknowledged(peer, offset, self.replication.offset)
                 peer.ack_offset = max(peer.ack_offset, offset)
                 peer.durable_offset = max(peer.durable_offset, durable_offset)
                 peer.ack_ms = self.state.now_ms
@@ -275,6 +278,7 @@ class Master:
 
     def tick(self, now_ms: int) -> None:
         """Start and advance full syncs, send keepalives, and drop replicas that time out or lag too far."""
+        self.in_sync.tick(now_ms)
         self._begin_due_syncs(now_ms)
         self._begin_observer_syncs()
         self.is_lagging = False

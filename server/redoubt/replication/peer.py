@@ -83,6 +83,7 @@ class Peer:
         self.state = WAITING
         # Options from REPLCONF.
         self.announced_ip = ""
+        self.node_id = ""  # Only a Redoubt replica in cluster mode sends its ID.
         self.port = 0
         self.version = ""
         self.can_eof = False
@@ -109,6 +110,7 @@ class Peer:
         self.probe_offset = -1
         self.ack_offset = 0
         self.ack_ms = 0
+        self.unconfirmed_ms = 0  # see `redoubt.replication.in_sync`
         self.capacity_bytes = 0  # see `redoubt.replication.replica_capacity`
         self.durable_offset = -1  # the fsynced offset of the replica's AOF
         # The last confirmation of a member of a synchronous shard.

@@ -107,6 +107,9 @@ def _last_io_s(replication: Replication, link: MasterLink, now_ms: int) -> int:
 
 
 _REPLICAS: Final = metrics.gauge("redis_connected_slaves", "Number of connected replicas.")
+_IN_SYNC: Final = metrics.gauge(
+    "redoubt_replicas_in_sync", "Replicas that have confirmed the replication stream in the last 5 seconds."
+)
 _REPLICA_OFFSET: Final = metrics.gauge(
     "redis_connected_slave_offset_bytes", "Replication offset that a replica has acknowledged."
 )
@@ -188,6 +191,7 @@ def replication_samples(state: ServerState) -> list[Sample]:
     backlog, budget = replication.stream.backlog, replication.master.budget
     samples = [
         _REPLICAS.sample(len(replication.master.peers)),
+        _IN_SYNC.sample(len(replication.master.in_sync.replicas())),
         _OFFSET.sample(replication.offset),
         _SECOND_OFFSET.sample(replication.offset2),
         _BACKLOG_ACTIVE.sample(int(backlog is not None)),
@@ -233,6 +237,6 @@ metrics.register(
         _REPLICAS, _REPLICA_OFFSET, _REPLICA_LAG, _OFFSET, _SECOND_OFFSET, _BACKLOG_ACTIVE, _BACKLOG_SIZE,
         _BACKLOG_FIRST, _BACKLOG_KEPT, _PRIORITY, _SLAVE_OFFSET, _LINK_UP, _LAST_IO, _SYNCING, _SYNC_FULL,
         _SYNC_PARTIAL, _SYNC_DENIED, _UNSENT, _SYNCED, _DATA_EPOCH, _FAILED, _OUT_OF_SYNC, _THROTTLED,
-        _THROTTLED_TIME, _DISCONNECTED, _SYNC_FAILED,
+        _THROTTLED_TIME, _DISCONNECTED, _SYNC_FAILED, _IN_SYNC,
     ],
 )  # fmt: skip

@@ -11,9 +11,11 @@ from redoubt_operator.model.actions import (
     CreateClaim,
     CreatePod,
 )
+from redoubt_operator.model.observation import MemberStatus
 from redoubt_operator.model.timestamps import rfc3339, seconds
 from redoubt_operator.plan.core.containment import contained_stores, is_redundant, stream_of
 from redoubt_operator.plan.core.draft import Draft
+from redoubt_operator.plan.core.messages import sentences
 from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Shard
 from redoubt_operator.plan.sites.group import is_standby, master_status
 from redoubt_operator.resource.spec import ClusterSpec
@@ -74,11 +76,7 @@ def record_discarded_writes(view: ClusterView, draft: Draft) -> None:
             and status.has_write(write["position"]) is False
             and not is_known
         ):
-            text = (
-                f"The new master of shard {shard.index} lacks writes that {write['holder']} had at "
-                f"{write['at']}. status.keptCopies names any copy that remains."
-            )
-            draft.discards.append((shard.index, text))
+            draft.discards.append((shard.index, _describe_loss(shard, status, write)))
         for server in shard.servers:
             if server.status and discarded_at(server) not in ("", reported.get(server.pod.name)):
                 file = server.status.discarded_file
@@ -92,7 +90,18 @@ def discarded_at(server: Server) -> str:
     return rfc3339(server.status.discarded_ms / 1000) if server.status and server.status.discarded_ms else ""
 
 
-def _unreplicated_write(spec: ClusterSpec, shard: Shard, now_s: float) -> Mapping[str, str] | None:
+def _describe_loss(shard: Shard, master: MemberStatus, write: Mapping[str, Any]) -> str:
+    size = master.bytes_before(write["position"])
+    amount = f"at least {size:,} bytes of the " if size else ""
+    return sentences(
+        f"The new master of shard {shard.index} lacks {amount}writes that {write['holder']} had at "
+        f"{write['at']}.",
+        f"The operator first saw a replica fall behind at {write['since']}." if write.get("since") else "",
+        "status.keptCopies names any copy that remains.",
+    )
+
+
+def _unreplicated_write(spec: ClusterSpec, shard: Shard, now_s: float) -> Mapping[str, Any] | None:
     """Return a recent write of the master, while a member that could be promoted does not receive writes."""
     master, status = shard.master, master_status(shard)
     if master is None or status is None or not status.last_write or shard.is_synchronous or shard.is_empty:
@@ -100,15 +109,18 @@ def _unreplicated_write(spec: ClusterSpec, shard: Shard, now_s: float) -> Mappin
     others = max(spec.replicas_per_shard, len(shard.servers) - 1, len(shard.claims) - 1)
     if not status.keys or (len(shard.healthy_replicas) >= others and not status.silent_replicas):
         return None
-    before: Mapping[str, str] = shard.ledger.get("unreplicated") or {}
-    if before and shard.ledger.get("stream") == stream_of(shard):
+    write = _witness(master, status.last_write, now_s)
+    before = shard.ledger.get("unreplicated") if shard.ledger.get("stream") == stream_of(shard) else None
+    if before:
         is_recent = now_s - (seconds(before["at"]) or 0.0) < WITNESS_PERIOD_S
-        if is_recent or before["position"] == status.last_write:
-            return before
-    return _witness(master, status.last_write, now_s)
+        write = before if is_recent or before["position"] == status.last_write else {**before, **write}
+    # The master can vouch for a replica that the operator cannot reach.
+    current = {master.node_id, *(status.confirming_ids or (one.node_id for one in shard.healthy_replicas))}
+    missed_by = [one.pod.name for one in shard.servers if one.node_id not in current]
+    return {"since": write["at"], **write, "missedBy": missed_by}
 
 
-def _returned_write(shard: Shard, now_s: float) -> Mapping[str, str] | None:
+def _returned_write(shard: Shard, now_s: float) -> Mapping[str, Any] | None:
     """Return the last write of a restarted master whose replica was cut off, and may yet be elected."""
     before = shard.ledger.get("unreplicated") or {}
     is_cut_off = bool(before) or any(one.state is ServerState.UNREACHABLE for one in shard.servers)
@@ -121,10 +133,10 @@ def _returned_write(shard: Shard, now_s: float) -> Mapping[str, str] | None:
         ):
             continue
         if not before or (status.has_write(before["position"]) and status.last_write != before["position"]):
-            return _witness(server, status.last_write, now_s)
+            return {**before, **_witness(server, status.last_write, now_s)}
     return None
 
 
-def _witness(server: Server, position: str, now_s: float) -> Mapping[str, str]:
+def _witness(server: Server, position: str, now_s: float) -> Mapping[str, Any]:
     holder = f"volume {server.pod.claim}" if server.pod.claim else f"Pod {server.pod.name}"
-    return {"position": position, "holder": holder, "at": rfc3339(now_s)}
+    return {"position": position, "holder": holder, "claim": server.pod.claim, "at": rfc3339(now_s)}

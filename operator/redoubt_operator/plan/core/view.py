@@ -308,31 +308,36 @@ class Shard:
 
     @property
     def healthy_replicas(self) -> tuple[Server, ...]:
-        """The synced replicas whose link is up. Every planned change depends on these replicas.
+        """The replicas that are in sync. The status and every planned change depend on this definition.
 
         A synchronous master must also count the replicas' confirmations.
         """
-        linked = self._linked_replicas()
+        linked = self.confirming_replicas
         master = self.master if self.is_synchronous else None
         if master is None or master.status is None or not master.status.synchronous_replicas:
             return linked
         counted = master.status.roster_ids if self.has_proven_master else ()
         return tuple(one for one in linked if one.node_id in counted)
 
-    def _linked_replicas(self) -> tuple[Server, ...]:
-        """Return the replicas whose link is up according to both ends.
+    @property
+    def confirming_replicas(self) -> tuple[Server, ...]:
+        """The linked replicas that have recently confirmed the replication stream to their master.
 
-        A blocked or cut-off replica notices the end of its link only after a timeout. The master reports just
-        a count, so the replicas that are furthest behind are taken to be the missing ones.
+        A blocked or cut-off replica notices the end of its link only after a timeout. An older master reports
+        just a count, so the replicas that are furthest behind are taken to be the missing ones.
         """
+        master = self.master
+        status = None if master is None else master.status
+        ids, count = (None, None) if status is None else (status.confirming_ids, status.confirming_count)
         offsets = {
             one.pod.uid: one.status.repl_offset
             for one in self.replicas
-            if one.status is not None and one.status.link_up and not one.is_busy
+            if one.status is not None
+            and one.status.link_up
+            and not one.is_busy
+            and (ids is None or one.node_id in ids)
         }
-        master = self.master
-        count = -1 if master is None or master.status is None else master.status.linked_replicas
-        linked = sorted(offsets, key=lambda uid: -offsets[uid])[: count if count >= 0 else None]
+        linked = sorted(offsets, key=lambda uid: -offsets[uid])[:count]
         return tuple(one for one in self.replicas if one.pod.uid in linked)
 
     @property

@@ -10,7 +10,7 @@ from redoubt_operator.model.names import ANNOTATION_ACCEPT_DATA_LOSS
 from redoubt_operator.plan.core.conditions import age_s
 from redoubt_operator.plan.core.draft import Blocker, Draft
 from redoubt_operator.plan.core.messages import sentences
-from redoubt_operator.plan.core.view import ClusterView, Server, Shard
+from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Shard
 from redoubt_operator.plan.durability.reasons import Reason, reason_of
 
 PROMOTION_UNPROVEN: Final = "PromotionUnproven"
@@ -38,7 +38,7 @@ def report_blocked_master(view: ClusterView, shard: Shard, draft: Draft, now_s: 
         cause = f"the master is waiting for {missing}" if missing else master.status.synchronous_blocker
         evidence = sentences(f"Shard {shard.index} rejects writes: {cause}")
         is_member_down = any(one.status is None for one in shard.servers)
-        hint = sentences(
+        hint = _lost_member_hint(shard, master) or sentences(
             "Recover the shard's replicas, their nodes or their network. Writes then resume automatically.",
             LOST_NODE_HINT if missing or is_member_down else "",
         )
@@ -70,6 +70,21 @@ def promotion_unproven(view: ClusterView, shard: Shard, evidence: str, now_s: fl
         shard.is_complete and age_s(view.seen, DurabilityHealthy.name, "False", now_s) >= PROOF_TIMEOUT_S
     )
     return Blocker(PROMOTION_UNPROVEN, evidence, hint, shard.index, is_transient=True, is_stalling=is_final)
+
+
+def _lost_member_hint(shard: Shard, master: Server) -> str:
+    """Return the way out for a master that has all data and a replica, but needs one member's consent."""
+    assert master.status is not None
+    awaited = [one for one in shard.servers if one.node_id in master.status.missing_ids]
+    is_ready = has_proof(master) and len(shard.confirming_replicas) >= shard.replicas_required
+    if not is_ready or len(awaited) != 1 or awaited[0].state is not ServerState.UNREACHABLE:
+        return ""
+    pod = awaited[0].pod
+    return (
+        f"Pod {master.pod.name} has all data, but cannot replace Pod {pod.name} while that Pod may run. "
+        f"Recover node {pod.node}. If the node is powered off, run `kubectl taint node {pod.node} "
+        "node.kubernetes.io/out-of-service=nodeshutdown:NoExecute`, which loses no acknowledged write."
+    )
 
 
 def _missing_members(shard: Shard, server: Server) -> str:

@@ -53,6 +53,8 @@ def why_not_caught_up(shard: Shard, server: Server) -> str:
         return "has not completed its sync"
     if not status.link_up:
         return "has no replication link to its master"
+    if server in shard.replicas and server not in shard.healthy_replicas:
+        return "has not confirmed its master's writes recently"
     if server.is_building_indexes:
         return "is building its search indexes"
     lag = lag_bytes(shard, server)

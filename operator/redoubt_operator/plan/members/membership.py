@@ -27,6 +27,7 @@ LAGGING_ROLE: Final = "late-replica"
 """The role label of a replica that must get no reads, for example because it exceeds `maxReplicaLag`."""
 JOIN_TIMEOUT_S: Final = 15.0  # Joining takes a few reconciles, even on a busy node.
 LAG_CHECK_S: Final = 5.0  # Interval between checks of the replication lag.
+RECONNECT_MS: Final = 5_000  # A master counts a replica as in sync for as long without a confirmation.
 
 
 def assign_replicas(view: ClusterView, shard: Shard, master: Server, draft: Draft) -> None:
@@ -117,6 +118,8 @@ def label_roles(spec: ClusterSpec, shard: Shard, draft: Draft) -> None:
     for server in shard.servers:
         role = _role_label(shard, server)
         if role == Role.REPLICA.value and (_is_lagging(spec, shard, server, draft) or _fails_reads(server)):
+            role = LAGGING_ROLE
+        if _is_cut_off(shard, server):
             role = LAGGING_ROLE
         if role and role != server.pod.role_label and not server.pod.is_terminating:
             labels: Mapping[str, str] = {names.LABEL_ROLE: role}
@@ -216,6 +219,23 @@ def _is_lagging(spec: ClusterSpec, shard: Shard, server: Server, draft: Draft) -
     return not is_linked or lag_bytes(shard, server) > (
         most // 2 if server.pod.role_label == LAGGING_ROLE else most
     )
+
+
+def _is_cut_off(shard: Shard, server: Server) -> bool:
+    """Return whether a replica would serve outdated reads, because it is no longer in sync."""
+    master, status = shard.master, server.status
+    if master is None or master.status is None or server in shard.confirming_replicas:
+        return False
+    if status is None:  # Clients may reach a Pod that the operator cannot reach.
+        ids = master.status.confirming_ids
+        return server.pod.role_label == Role.REPLICA.value and ids is not None and server.node_id not in ids
+    if server.pod.role_label == LAGGING_ROLE:
+        return status.role is Role.REPLICA
+    # After a failover, all replicas reconnect at once, perhaps just after the master was read. They stay in
+    # the Service for that moment.
+    if status.link_up:
+        return status.may_be_stale or (master.status.confirming_count or 0) < master.status.linked_replicas
+    return server.is_synced_replica and status.link_down_ms >= RECONNECT_MS
 
 
 def _fails_reads(server: Server) -> bool:

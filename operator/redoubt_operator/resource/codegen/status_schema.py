@@ -467,6 +467,9 @@ def _ledger_schema() -> Schema:
         "position": text("Replication stream and offset."),
         "holder": text("Volume or Pod of the master."),
         "at": text("Time of the observation."),
+        "claim": text("PersistentVolumeClaim of the master, if any."),
+        "since": text("Time of the first observation at which a replica was not in sync."),
+        "missedBy": listed("Pods that were not in sync."),
     }
     properties = {
         "stream": text("The master's current replication stream."),

@@ -24,6 +24,7 @@ from redoubt.cluster.model.topology import Topology
 from redoubt.cluster.wire import messages
 from redoubt.cluster.wire.messages import BadPacket, Message
 from redoubt.cluster.wire.publishing import PublishEncoder
+from redoubt.command_table.gates import GATE_LOADING
 from redoubt.hooks.memory import SHED_READERS
 from redoubt.interfaces import LISTEN_BUS, Link, LinkOwner, OpenListener
 from redoubt.resp.large_arguments import LARGE_ARGUMENT_BYTES
@@ -314,7 +315,7 @@ class Bus(LinkOwner):
             message.mflags |= messages.MASTER_PAUSED
         message.is_redoubt = True
         message.mark_flags = self.mark_flags | messages.MARK_LIGHT
-        if self.state.replication.is_synced:
+        if self.state.replication.is_synced and not self.state.gates & GATE_LOADING:
             message.mark_flags |= messages.MARK_SYNCED
         message.data_epoch = self.state.replication.data_epoch
         message.sentinel_port = config.sentinel_port

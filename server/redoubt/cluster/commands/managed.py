@@ -16,6 +16,7 @@ from redoubt.clients import user_limits
 from redoubt.cluster.cluster import Cluster
 from redoubt.cluster.commands.admin import CHANGES, failover
 from redoubt.cluster.commands.inspection import cluster_of, node_named
+from redoubt.cluster.failover.stale_copy import may_be_stale
 from redoubt.cluster.managed.bootstrap_marker import bootstrap_marker
 from redoubt.cluster.managed.switchover import SWITCHOVER_TIMEOUT_MS, Switchover, SwitchoverWaiter, outcome
 from redoubt.cluster.model.ports import replication_port
@@ -109,6 +110,7 @@ def status_pairs(cluster: Cluster, now_ms: int) -> list[tuple[str, str | int]]:
         ("needs", role.needs()),
         ("diverged", replication.diverged),
         *replication.copy_status(),
+        ("may-be-stale", int(master is not None and may_be_stale(cluster.state, master))),
         ("exports", cluster.migrations.active_exports()),
         ("imports", cluster.migrations.active_imports()),
         ("cluster-ok", int(cluster.availability.is_ok)),

@@ -31,6 +31,7 @@ from redoubt.cluster.bus.transport import Bus
 from redoubt.cluster.failover.claims import SlotClaims
 from redoubt.cluster.failover.guard import PromotionGuard
 from redoubt.cluster.failover.roles import Roles
+from redoubt.cluster.failover.stale_copy import candidate_objection
 from redoubt.cluster.failover.voting import Voter
 from redoubt.cluster.model.nodes import NOFAILOVER, ClusterNode
 from redoubt.cluster.model.topology import Topology
@@ -159,7 +160,7 @@ class Election:
             return is_forced and master is not None and master.slots != 0
         if is_forced:
             return True
-        objection = self._objection(now_ms)
+        objection = self._objection(now_ms) or candidate_objection(self.state, master)
         if objection and objection != self.refusal:
             log.warning("Currently unable to failover: %s", objection)
         self.refusal = objection

@@ -35,6 +35,7 @@ from typing import Final
 from redoubt.cluster.bus.config_file import ConfigFile
 from redoubt.cluster.bus.transport import Bus
 from redoubt.cluster.failover.claims import held_since
+from redoubt.cluster.failover.stale_copy import voter_objection
 from redoubt.cluster.failover.write_fence import SILENCE_SHARE
 from redoubt.cluster.model.nodes import NOFAILOVER, ClusterNode
 from redoubt.cluster.model.topology import Topology
@@ -184,7 +185,7 @@ class Voter:
             # The candidate inherits any later claim of its own failed master.
             if node is not master and held_since(node, message.config_epoch + 1) & message.slots:
                 return "a claimed slot has an owner with a higher config epoch"
-        return ""
+        return "" if is_forced else voter_objection(self.state, master, message.offset)
 
     def _hands_over(self, master: ClusterNode, message: Message) -> bool:
         """Return whether the candidate, which may run an earlier version, is this node's switchover

@@ -80,6 +80,11 @@ class ClusterNode:
         self.voted_epoch = 0
         self.offset = 0
         self.offset_ms = 0
+        # For `stale_copy.py`: the times and offsets of a serving master's recent messages, their config
+        # epoch, and when that master came back from a restart or was last seen loading.
+        self.served_offsets: list[tuple[int, int]] = []
+        self.served_epoch = 0
+        self.returned_ms = 0
         # Fields from the node's last message.
         self.is_redoubt = False
         self.is_terminating = False

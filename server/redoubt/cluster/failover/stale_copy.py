@@ -1,0 +1,96 @@
+"""Keep a stale replica from winning an election while its master's newer copy can return (managed mode).
+
+Every bus message of a master carries its offset. Two rules use the recent offsets:
+
+- A voter refuses a candidate that lacks what the master had announced well before it failed. The rule applies
+  only if the master's AOF can bring those writes back, and not to a cache.
+- A replica that was cut off cannot know what it has missed. If its master has restarted, the replica waits
+  until that master has loaded its files, and steps back if those are newer.
+
+Both waits end by themselves, and a forced failover skips them. The operator makes the actual choice. A
+synchronous shard has its own proof. See docs/decisions/0056.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from redoubt.cluster.model.nodes import ClusterNode
+from redoubt.cluster.wire.messages import Message
+from redoubt.state.server import ServerState
+
+# A replica that is further behind is stale. Equal to EVIDENCE_MS in `redoubt.replication.in_sync`.
+BEHIND_MS_MAX: Final = 5_000
+# The kept offsets span more than BEHIND_MS_MAX.
+SAMPLE_MS: Final = 500
+SAMPLES_MAX: Final = 16
+# The time for a machine to reboot. Equal to RETURN_S in the operator's `newer_copy.py`.
+RETURN_MS: Final = 300_000
+# The time for an operator to promote a master that has loaded newer files.
+OPERATOR_MS: Final = 60_000
+PING_BYTES: Final = 14
+
+
+def note_offset(master: ClusterNode, message: Message, now_ms: int) -> None:
+    """Record a message of a master. A restarted master claims no slots, and is not synced while it loads."""
+    offsets = master.served_offsets
+    if not message.slots:
+        if not master.is_synced or not master.returned_ms:
+            master.returned_ms = now_ms
+        return
+    if master.returned_ms or master.served_epoch != message.config_epoch:
+        offsets.clear()
+    master.returned_ms, master.served_epoch = 0, message.config_epoch
+    if not offsets or now_ms - offsets[-1][0] >= SAMPLE_MS:
+        offsets.append((now_ms, message.offset))
+        del offsets[:-SAMPLES_MAX]
+
+
+def voter_objection(state: ServerState, master: ClusterNode, candidate_offset: int) -> str:
+    """Return why a replica at this offset must wait for its failed master, or ""."""
+    offsets = master.served_offsets
+    if not offsets or not _prefers_data(state) or state.config.appendonly != "yes":
+        return ""
+    last_ms, reached = offsets[-1][0], candidate_offset + _ping_bytes(state)
+    if state.now_ms - last_ms >= RETURN_MS:
+        return ""
+    for at_ms, offset in offsets:
+        if offset > reached and last_ms - at_ms >= BEHIND_MS_MAX:
+            return "the candidate is stale, and its master may return with newer data"
+    return ""
+
+
+def candidate_objection(state: ServerState, master: ClusterNode) -> str:
+    """Return why this replica must wait for its restarted master, or ""."""
+    if not master.returned_ms or not _prefers_data(state) or not may_be_stale(state, master):
+        return ""
+    if state.now_ms - master.returned_ms >= OPERATOR_MS:
+        return ""
+    if not master.is_synced:
+        return "this replica may be stale, and its master is loading its data"
+    is_newer = master.offset > state.replication.offset + _ping_bytes(state)
+    return "the restarted master has newer data than this replica" if is_newer else ""
+
+
+def may_be_stale(state: ServerState, master: ClusterNode) -> bool:
+    """Return whether this replica lacks evidence that it has kept up until its master's stream ended."""
+    replication, offsets = state.replication, master.served_offsets
+    if not offsets:
+        return False
+    ended_ms = state.now_ms if replication.link_is_up else max(replication.link_down_since_ms, offsets[-1][0])
+    for at_ms, offset in offsets:
+        if offset <= replication.offset and ended_ms - at_ms <= BEHIND_MS_MAX:
+            return False
+    return True
+
+
+def _prefers_data(state: ServerState) -> bool:
+    """Return whether newer data is worth an outage. All members of a managed cluster have these settings."""
+    config = state.config
+    is_cache = config.maxmemory_policy.startswith("allkeys-")
+    return config.await_role and not is_cache and not state.replication.synchronous.settings().replicas
+
+
+def _ping_bytes(state: ServerState) -> int:
+    """Return how far an idle master's pings advance its offset before it drops an unreachable replica."""
+    return PING_BYTES * (state.config.repl_timeout // state.config.repl_ping_replica_period + 1)

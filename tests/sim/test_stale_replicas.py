@@ -1,0 +1,154 @@
+"""A replica that is cut off is not in sync, and does not replace a newer copy that can return."""
+
+import re
+
+import pytest
+
+from redoubt.resp.replies import OK
+from tests.marks import SLOW_MODULE
+from tests.sim.copies import Audited
+from tests.sim.seeds import seeds
+
+pytestmark = SLOW_MODULE
+each_seed = pytest.mark.parametrize("seed", seeds(5, 1))
+
+AOF = {"persistence": {"mode": "aof"}, "storage": {"size": "1Gi"}}
+PAIR = {"topology": "Replicated", **AOF}
+TRIO = {**PAIR, "replicasPerShard": 2}
+SHARDS = {"shards": 3, **AOF}
+
+
+class Cut(Audited):
+    """A cluster whose last replica of shard 0 has missed 12 seconds of writes."""
+
+    def __init__(self, seed, *, has_operator=True, writes=True, **spec):
+        super().__init__(seed, count=1, **spec)
+        self.master, *_, self.replica = self.members(self.primary)
+        if not has_operator:
+            self.primary.operator.stop()
+        self.isolate_member(self.primary, self.replica)
+        for _ in range(12):
+            self.witnessed |= self.write(size=100) if writes else set()
+            self.run(1_000)
+
+    def power_off(self):
+        """Stop the master's machine, and repair the replica's link at the same moment."""
+        self.isolate_member(self.primary, self.master)
+        self.strike(self.primary, "shut_down_node", [self.master])
+        self.world.run(10)
+        self.heal()
+
+    def power_on(self):
+        self.world.read_slice_bytes = 16  # Loading takes longer than an election.
+        self.primary.kubernetes.release(self.master.pod.name)
+
+    def state_of_replica(self):
+        members = self.primary.kubernetes.status["shards"][0]["members"]
+        return next(one["state"] for one in members if one["pod"] == self.replica.pod.name)
+
+    def is_promoted(self):
+        return self.replica.address in self.primary.masters()
+
+
+@pytest.mark.parametrize("spec", [PAIR, TRIO, SHARDS], ids=["pair", "trio", "shards"])
+@pytest.mark.parametrize("writes", [True, False])
+def test_a_replica_behind_a_cut_link_is_not_in_sync_until_the_link_returns(spec, writes):
+    stage = Cut(1, writes=writes, **spec)
+    site = stage.primary
+    assert site.condition("Ready") == ("False", "ReplicasNotInSync")
+    assert stage.state_of_replica() == "LinkDown"
+    lagging = [one for one in site.kubernetes.pods.values() if one.pod.role_label == "late-replica"]
+    assert lagging == [stage.replica]
+    assert spec is TRIO or site.kubernetes.budgets()[0]["status"]["disruptionsAllowed"] == 0
+    stage.settle()
+    assert (stage.state_of_replica(), stage.replica.pod.role_label) == ("InSync", "replica")
+
+
+def test_a_stall_of_the_master_does_not_count_against_its_replicas():
+    stage = Audited(count=1, **PAIR)
+    master, replica = stage.members(stage.primary)
+    for one in (master, replica):
+        stage.world.freeze(one.address)
+    stage.world.run(8_000)
+    stage.world.thaw(master.address)
+    stage.world.run(200)
+    replication = stage.primary.states()[master.address].replication
+    assert dict(replication.copy_status())["in-sync-replicas"] == 1
+    stage.world.run(6_000)
+    assert dict(replication.copy_status())["in-sync-replicas"] == 0
+
+
+@each_seed
+@pytest.mark.parametrize("spec", [PAIR, SHARDS], ids=["pair", "shards"])
+def test_a_rebooted_master_is_preferred_to_a_stale_replica(seed, spec):
+    stage = Cut(seed, **spec)
+    stage.power_off()
+    stage.run(25_000)
+    assert not stage.is_promoted() and "NewerCopyAwaited" in stage.primary.blockers()
+    stage.power_on()
+    stage.wait(lambda: stage.served(stage.primary) == stage.acknowledged, "every write is served")
+    stage.run(3_000)
+    assert (stage.state_of_replica(), stage.primary.condition("DataLost")[0]) == ("InSync", "False")
+
+
+@each_seed
+@pytest.mark.parametrize("spec", [PAIR, SHARDS], ids=["pair", "shards"])
+def test_the_servers_hold_back_a_stale_replica_that_no_operator_has_seen(seed, spec):
+    stage = Cut(seed, has_operator=False, **spec)
+    stage.power_off()
+    stage.run(8_000)
+    stage.power_on()
+    stage.run(8_000)
+    site = stage.primary
+    site.operator = type(site.operator)(stage.world, site.kubernetes, site.operator.spec, 2)
+    stage.wait(lambda: stage.served(site) == stage.acknowledged, "every write is served", 15_000)
+
+
+@pytest.mark.parametrize(
+    "spec",
+    [{**SHARDS, "writes": False}, {"shards": 3}, {**SHARDS, "memory": {"evictionPolicy": "allkeys-lru"}}],
+    ids=["nothing missed", "no volume", "cache"],
+)
+def test_a_shard_does_not_wait_for_a_copy_that_is_not_worth_it(spec):
+    stage = Cut(1, **spec)
+    stage.power_off()
+    stage.wait(stage.is_promoted, "the failover", 12_000)
+
+
+def test_a_current_sibling_of_a_stale_replica_takes_over_at_once():
+    stage = Cut(1, **TRIO)
+    stage.power_off()
+    stage.wait(lambda: stage.served(stage.primary) == stage.acknowledged, "the failover", 12_000)
+
+
+def test_a_stale_replica_is_promoted_in_the_end_and_the_status_says_what_it_lacks():
+    stage = Cut(1, **SHARDS)
+    site = stage.primary
+    newer, older = (site.states()[one.address].replication.offset for one in (stage.master, stage.replica))
+    stage.power_off()
+    site.operator.queue_ms = 3_000
+    stage.wait(lambda: site.condition("DataLost")[0] == "True", "the report", 320_000)
+    [message] = [one["message"] for one in site.kubernetes.status["conditions"] if one["type"] == "DataLost"]
+    reported = int(re.search(r"at least ([\d,]+) bytes", message)[1].replace(",", ""))
+    assert stage.is_promoted() and (newer - older) / 2 < reported <= newer - older
+
+
+def test_a_synchronous_trio_that_lost_its_only_other_member_names_the_way_out():
+    stage = Cut(1, durability={"mode": "Synchronous"}, **TRIO)
+    site, node = stage.primary, stage.master.pod.node
+    stage.power_off()
+    stage.wait(lambda: "WritesBlocked" in site.blockers(), "the blocker")
+    [hint] = [one["hint"] for one in site.kubernetes.status["blockers"] if one["reason"] == "WritesBlocked"]
+    assert f"kubectl taint node {node} " in hint and "loses no acknowledged write" in hint
+    assert all(stage.client.ask(one, "SET", "key", "value") != OK for one in site.states())
+    site.kubernetes.taint(node)
+    stage.wait(stage.write, "writes resume")
+    assert stage.served(site) == stage.acknowledged
+
+
+@pytest.mark.parametrize(("replicas", "fields"), [(3, {}), (2, {"whenUnavailable": "Degrade"})])
+def test_a_fourth_member_or_degrading_lets_a_synchronous_shard_survive_both_faults(replicas, fields):
+    stage = Cut(1, durability={"mode": "Synchronous", **fields}, replicasPerShard=replicas, **PAIR)
+    stage.power_off()
+    stage.wait(stage.write, "writes resume", 15_000)
+    assert stage.served(stage.primary) == stage.acknowledged
