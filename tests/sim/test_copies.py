@@ -15,6 +15,8 @@ pytestmark = SLOW_MODULE
 
 AOF = {"persistence": {"mode": "aof"}, "storage": {"size": "1Gi", "reclaim": "Delete"}}
 RDB = {**AOF, "persistence": {"mode": "rdb"}}
+# Only a cache promotes a stale replica although its master returns with newer data.
+CACHE = {**AOF, "memory": {"evictionPolicy": "allkeys-lru"}}
 
 
 def kept(site):
@@ -68,7 +70,7 @@ def test_random_schedules_keep_the_newest_copy(seed):
 def test_the_audit_notices_a_broken_rule(monkeypatch, owner, name, broken, fault, invariant):
     monkeypatch.setattr(owner, name, broken)
     with pytest.raises(AssertionError, match=invariant):
-        lose_newest_member(fault, **AOF)
+        lose_newest_member(fault, **(CACHE if fault == "kill" else AOF))
 
 
 @pytest.mark.parametrize("reclaim", ["Delete", "Retain"])
@@ -266,8 +268,11 @@ def test_a_removed_shard_with_writes_of_its_own_leaves_a_kept_volume():
     assert "data-demo-1-0" in kept(eu)
 
 
-def test_a_stale_replica_that_is_elected_over_its_restarted_master_is_a_reported_loss():
-    stage = Audited(count=1, topology="Replicated", **AOF)
+@pytest.mark.parametrize(
+    ("spec", "report"), [(CACHE, ("True", "WritesDiscarded")), (AOF, ("False", "NoLoss"))]
+)
+def test_a_stale_replica_yields_to_its_restarted_master_or_is_a_reported_loss(spec, report):
+    stage = Audited(count=1, topology="Replicated", **spec)
     eu = stage.primary
     master, replica = stage.members(eu)
     stage.world.freeze(replica.address)
@@ -278,7 +283,7 @@ def test_a_stale_replica_that_is_elected_over_its_restarted_master_is_a_reported
     stage.world.thaw(replica.address)
     stage.settle()
     stage.check_reported()
-    assert eu.condition("DataLost") == ("True", "WritesDiscarded")
+    assert eu.condition("DataLost") == report
 
 
 def test_a_shard_does_not_wait_for_a_pending_pod_whose_claim_is_gone():

@@ -87,8 +87,8 @@ def test_a_rebooted_master_is_preferred_to_a_stale_replica(seed, spec):
     assert not stage.is_promoted() and "NewerCopyAwaited" in stage.primary.blockers()
     stage.power_on()
     stage.wait(lambda: stage.served(stage.primary) == stage.acknowledged, "every write is served")
-    stage.run(3_000)
-    assert (stage.state_of_replica(), stage.primary.condition("DataLost")[0]) == ("InSync", "False")
+    stage.wait(lambda: stage.state_of_replica() == "InSync", "the replica replaces its dead link", 8_000)
+    assert stage.primary.condition("DataLost")[0] == "False"
 
 
 @each_seed

@@ -19,7 +19,7 @@ from redoubt.cluster.bus.failure_detector import FailureListener
 from redoubt.cluster.bus.transport import BusHandler
 from redoubt.cluster.cluster import Cluster
 from redoubt.cluster.failover.claims import raise_epoch
-from redoubt.cluster.failover.stale_copy import note_offset
+from redoubt.cluster.failover.stale_copy import note_offset, revive_link
 from redoubt.cluster.model.nodes import HANDSHAKE, NOADDR, NOFAILOVER, BusLink, ClusterNode
 from redoubt.cluster.wire import messages
 from redoubt.cluster.wire.messages import GossipEntry, Message
@@ -113,6 +113,7 @@ class MessageHandler(BusHandler):
             cluster.manual_failover.notice.heard(sender, now_ms)
         if topology.myself.master is sender:
             cluster.manual_failover.heard_master(message, now_ms)
+            revive_link(cluster.state, sender)
 
     def _handle_ping(self, link: BusLink, sender: ClusterNode | None, message: Message, now_ms: int) -> None:
         """Answer a PING or MEET, then apply its contents."""

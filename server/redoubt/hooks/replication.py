@@ -189,6 +189,9 @@ class ReplicationHook:
         """Return the streams that have produced this dataset. See `redoubt.replication.history`."""
         return ""
 
+    def reconnect_if_silent(self, since_ms: int) -> None:
+        """Replace the link to the master if this replica reads its stream, but got nothing since a time."""
+
     def copy_status(self) -> list[tuple[str, str | int]]:
         """Return the fields of REDOUBT STATUS about writes that may exist only on this node."""
         return []

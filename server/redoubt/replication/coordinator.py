@@ -306,6 +306,12 @@ class Replication(ReplicationHook):
         if self.link is not None:
             self.link.reconnect()
 
+    def reconnect_if_silent(self, since_ms: int) -> None:
+        link = self.link
+        if link is not None and self.link_is_up and max(link.received_ms, link.paused_ms) < since_ms:
+            log.warning("Reconnecting to master %s, whose replication stream has stalled.", link.name())
+            link.reconnect()
+
     def master_address(self) -> tuple[str, int]:
         return ("", 0) if self.link is None else (self.link.host, self.link.port)
 

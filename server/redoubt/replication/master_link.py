@@ -77,6 +77,7 @@ class MasterLink(LinkOwner):
         self.session: Session | None = None
         self.receiver: SyncReceiver | None = None
         self.received_ms = now_ms
+        self.paused_ms = 0  # when this replica last left the stream unread for lack of memory
         self._retry_ms = now_ms
         self._pause_ms = 0
         self._sent_ms = now_ms
@@ -177,6 +178,8 @@ class MasterLink(LinkOwner):
         if self.session is not None and applier is not None:
             awaits_deletions = memory.is_exhausted() and applier.can_run_without_room()
             self.session.is_paused = memory.holds_writes and not awaits_deletions
+            if self.session.is_paused:
+                self.paused_ms = self.state.now_ms
 
     # Link callbacks.
 

@@ -28,6 +28,8 @@ SAMPLES_MAX: Final = 16
 RETURN_MS: Final = 300_000
 # The time for an operator to promote a master that has loaded newer files.
 OPERATOR_MS: Final = 60_000
+# The stream should have delivered an announced offset within this time.
+DELIVERY_MS_MAX: Final = 2_000
 PING_BYTES: Final = 14
 
 
@@ -44,6 +46,19 @@ def note_offset(master: ClusterNode, message: Message, now_ms: int) -> None:
     if not offsets or now_ms - offsets[-1][0] >= SAMPLE_MS:
         offsets.append((now_ms, message.offset))
         del offsets[:-SAMPLES_MAX]
+
+
+def revive_link(state: ServerState, master: ClusterNode) -> None:
+    """Reconnect if this replica hears its master on the bus, but the announced writes do not arrive.
+
+    After a cut, TCP can wait as long again before it retransmits, and the replica would stay stale meanwhile.
+    """
+    if master.returned_ms:
+        return
+    for at_ms, offset in master.served_offsets:
+        if offset > state.replication.offset and state.now_ms - at_ms >= DELIVERY_MS_MAX:
+            state.replication.reconnect_if_silent(state.now_ms - BEHIND_MS_MAX)
+            return
 
 
 def voter_objection(state: ServerState, master: ClusterNode, candidate_offset: int) -> str:
