@@ -14,6 +14,7 @@ BEFORE: Final = ("redis-7.0",)
 AFTER: Final = ("redis-8.0",)
 
 _ONE_GROUP = "a usage line has one way to group: a token in front of several arguments is the group's own"
+_LOADING = "8.8 answers while it loads"
 _TOKEN_NAME = "a literal is named as it is written"
 
 # Names, fields, judges, reason.
@@ -38,8 +39,10 @@ DIFFERENCES: Final[list[tuple[str, str, tuple[str, ...], str]]] = [
     ("command|getkeys command|getkeysandflags", "arity", BEFORE, "7.4 takes commands without arguments"),
     ("sinterstore", "specs", BEFORE, "7.4 corrects what happens to the destination"),
     # What came after 7.2.
-    ("cluster|shards cluster|slots", "flags", AFTER,
-     "8.0 answers while it loads; here a client shall ask another node, whose map is of today"),
+    ("cluster|shards cluster|slots", "flags", BEFORE, "8.0 answers while it loads"),
+    ("cluster|info cluster|keyslot cluster|links cluster|myid cluster|nodes", "flags", BOTH, _LOADING),
+    ("cluster|count-failure-reports cluster|replicas cluster|slaves", "flags", BOTH, _LOADING),
+    ("cluster|myshardid", "flags", AFTER, _LOADING),
     ("xinfo|stream", "arguments", AFTER, "8.0 describes the alternatives otherwise"),
     ("cluster|setslot", "arguments", BOTH, "Valkey 8 has TIMEOUT"),
     ("cluster|replicate", "arity arguments", BOTH, "Valkey 9 has NO ONE"),

@@ -178,6 +178,16 @@ def test_command_info_is_that_of_redis(judge: Declarations) -> None:
     assert known - set(found) == set(), "these differ no longer"
 
 
+@pytest.mark.parametrize("flag", ["loading", "stale"])
+def test_a_loading_or_stale_server_allows_the_commands_that_the_newest_peers_allow(flag: str) -> None:
+    """Redis decides where the two peers differ."""
+    valkey, redis = (asked(name, reference_program(name)).infos for name in ("valkey-9", "redis-8.8"))
+    theirs = {name.lower(): flag in info["flags"] for name, info in (valkey | redis).items()}
+    mine = {name: flag in plain(info_reply(row))[2] for name, row in ours().items() if name in theirs}
+    assert len(mine) > 400
+    assert [name for name in mine if mine[name] != theirs[name]] == []
+
+
 def shape(argument: dict[str, Any]) -> dict[str, Any]:
     """Keep of an argument what a usage line says; groups have no names there."""
     kept = {key: argument[key] for key in ("type", "token", "flags", "key_spec_index") if key in argument}
