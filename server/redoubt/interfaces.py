@@ -62,7 +62,7 @@ class Link:
         self.local = local  # local "host:port"
         self.out: list[bytes] = []
         self.is_dirty = False
-        # Close as soon as `out` has been handed to the kernel.
+        # Close as soon as `out` has been handed to the kernel. See `ServerState.close_after_flush`.
         self.closes_after_flush = False
         # The stream has ended or a Close effect is pending. Nothing more is read or written.
         self.is_closed = False

@@ -291,8 +291,7 @@ class Node(LifecycleHook):
             user_limits.note_hangup(link)
             holds.input_ended(link)
         else:
-            link.closes_after_flush = True
-            self.state.mark_dirty(link)
+            self.state.close_after_flush(link)
 
     def closed(self, link: Link, now_ms: int) -> None:
         self.state.now_ms = now_ms
@@ -328,7 +327,7 @@ class Node(LifecycleHook):
     def _plan_sleep(self, now_ms: int) -> None:
         self.sleep_until_ms = 0
         until_ms = self._rest.sleep_until_ms(now_ms)
-        if until_ms > now_ms + TICK_MS and self.shutdown is None:
+        if until_ms > now_ms + TICK_MS and self.shutdown is None and not self.state.blocking.postponed:
             self.sleep_until_ms = self.maintenance.expire_before_sleep(
                 until_ms, (until_ms - now_ms - 1) // TICK_MS
             )

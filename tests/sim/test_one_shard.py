@@ -111,10 +111,29 @@ def test_a_former_master_sends_its_plain_clients_away_and_keeps_its_operator(see
     assert client.ask(before, "SET", "late", "x") is None
     assert client.ask(before, "DBSIZE") is not None
     shards.world.run(SETTLED_MS)
+    assert client.ask(before, "SET", "late", "x") is None, (
+        "this connection is from the time of the switchover"
+    )
     refusal: Reply | None = client.ask(before, "SET", "late", "x")
     assert isinstance(refusal, ErrorReply) and refusal.text.startswith(b"READONLY")
     assert client.ask(before, "GET", "0:0") == b"0"
     assert lost(shards, writers) == []
+
+
+@pytest.mark.parametrize("idle_ms", [1, SETTLED_MS])
+def test_a_publisher_that_reaches_the_former_master_is_sent_away(idle_ms: int) -> None:
+    shards, _ = begin(0, 1, 0)
+    before = shards.master_of(0)
+    shards.must(before, "REDOUBT", "HANDOVER")
+    shards.world.run(1_000)
+    publisher, reader = shards.world.connect(before), shards.world.connect(before)
+    shards.world.run(idle_ms)
+    shards.world.send(publisher, b"PUBLISH chat hello\r\n")
+    shards.world.send(reader, b"EXISTS 0:0\r\n")
+    shards.world.run(SETTLED_MS)
+    assert (publisher.is_closed, publisher.inbox) == (True, b"")
+    assert (reader.is_closed, reader.inbox) == (False, b":1\r\n")
+    assert type(shards.client)(shards.world).ask(before, "PUBLISH", "chat", "hello") == 0, "as on any replica"
 
 
 def test_with_a_hidden_cluster_a_probe_keeps_no_client_on_the_former_master() -> None:

@@ -20,7 +20,7 @@ from typing import Final
 from redoubt.clients.client_info import client_line
 from redoubt.command_table.gates import GATE_HUNG_UP
 from redoubt.state.clients import InputBacklog
-from redoubt.state.server import ServerState, Session, Waiter
+from redoubt.state.server import REPLIES_ON, ServerState, Session, Waiter
 from redoubt.state.wait_reasons import (
     ABANDONING,
     ADAPTING,
@@ -49,6 +49,8 @@ TIGHT_OUTPUT_BYTES_MAX: Final = 128 * 1024
 NOT_READING_MS: Final = 150
 # For `End.GRACE`: how long one command may wait. This covers a switchover and a stalled replica.
 GRACE_MS: Final = 15_000
+# A client that only sends closes right behind its commands. One that stays this long is waiting for a reply.
+AWAITING_MS: Final = 100
 KILLED: Final = "its connection was killed or reset"
 
 
@@ -206,6 +208,11 @@ def exceeds_query_limit(ctx: Session, size_bytes: int) -> bool:
 
 def hung_up(ctx: Session) -> None:
     """Note that no input follows what is buffered or still in the socket."""
+    if ctx.wait.postponed is not None and ctx.replies == REPLIES_ON:
+        ctx.wait.has_left_postponed = True
+        if ctx.wait.awaiting_at_bytes == ctx.net_input_bytes:
+            close_after_replies(ctx, "it has given up waiting for the reply, and may repeat the command")
+            return
     ctx.set_own_gate(GATE_HUNG_UP, True)
     ctx.wait.ended_ms = ctx.wait.ended_ms or ctx.state.now_ms
     end_turn(ctx, has_progressed=False)
@@ -247,10 +254,26 @@ def tick(state: ServerState) -> None:
         if state.holds.active & reason.bit & (GRACEFUL | ADAPTING):
             for ctx in state.holds.sessions(reason):
                 _follow_input_rule(ctx)
+                _observe_silence(ctx)
                 if reason.bit & GRACEFUL and 0 < ctx.wait.ended_ms <= state.now_ms - GRACE_MS:
                     close_after_replies(ctx, f"it closed its connection over {GRACE_MS // 1000} seconds ago")
                 elif not must_read_first(ctx):
                     release(ctx, UNREAD_OUTPUT)
+
+
+def _observe_silence(ctx: Session) -> None:
+    """Note that a client with a postponed command neither sends nor closes, and so waits for the reply.
+
+    This takes two ticks, between which the socket is read. The time since the last input would also count a
+    stall of this server. Further input invalidates both marks.
+    """
+    wait = ctx.wait
+    if wait.postponed is None or wait.ended_ms or ctx.is_paused:
+        wait.silent_at_bytes = -1
+    elif wait.silent_at_bytes != ctx.net_input_bytes:
+        wait.silent_at_bytes, wait.silent_since_ms = ctx.net_input_bytes, ctx.state.now_ms
+    elif ctx.state.now_ms - wait.silent_since_ms >= AWAITING_MS:
+        wait.awaiting_at_bytes = ctx.net_input_bytes
 
 
 # The end of a session.
@@ -264,9 +287,8 @@ def has_unrun_commands(ctx: Session) -> bool:
 def close_after_replies(ctx: Session, cause: str) -> None:
     """Send the finished replies and close. Waiting commands get no reply."""
     _log_lost_commands(ctx, cause)
-    ctx.closes_after_flush = True
+    ctx.state.close_after_flush(ctx)
     _end_holds(ctx)
-    ctx.state.mark_dirty(ctx)
 
 
 def disconnect(ctx: Session, cause: str) -> None:

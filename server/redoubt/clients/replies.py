@@ -68,8 +68,7 @@ def _append_within_budget(ctx: Session, reply: Reply) -> int:
         line,
     )
     ctx.state.statistics.output_limit_disconnections += 1
-    ctx.closes_after_flush = True
-    ctx.state.mark_dirty(ctx)  # Without other output, nothing else would flush and close the connection.
+    ctx.state.close_after_flush(ctx)
     return 0
 
 

@@ -93,7 +93,7 @@ class Reserve(LinkOwner):
         user_limits.leave(ctx)
         self.state.statistics.connections_rejected += 1
         self.state.send(ctx, error)
-        ctx.closes_after_flush = True
+        ctx.state.close_after_flush(ctx)
         self.refused[ctx.session_id] = ctx
         if len(self.refused) > REFUSED_MAX:
             still_open = [one for one in self.refused.values() if not one.is_closed and not one.is_dirty]

@@ -41,8 +41,7 @@ def refuses_login(ctx: Session, name: bytes) -> bool:
         return False
     account.rejected_connections += 1
     ctx.state.statistics.connections_rejected += 1
-    ctx.closes_after_flush = True
-    ctx.state.mark_dirty(ctx)
+    ctx.state.close_after_flush(ctx)
     return True
 
 

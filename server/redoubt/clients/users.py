@@ -105,7 +105,7 @@ def _close_sessions(state: ServerState, user: User, caller: Session | None) -> N
             continue
         authentication.reset_login(session)
         if session is caller:
-            session.closes_after_flush = True
+            state.close_after_flush(session)
         else:
             state.close(session)
 

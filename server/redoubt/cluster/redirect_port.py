@@ -42,7 +42,7 @@ class RedirectPort:
         if not ctx.cluster_mode.redirected_ms:
             ctx.cluster_mode.redirected_ms = self.state.now_ms
         elif self.state.now_ms - ctx.cluster_mode.redirected_ms >= REDIRECTS_MS:
-            ctx.closes_after_flush = True
+            ctx.state.close_after_flush(ctx)
         slot = ctx.db.slot_of(keys[0])
         owner = self.routing.topology.owners[slot]
         return UNSERVED if owner is None else self.routing.moved(ctx, slot, owner)

@@ -10,10 +10,11 @@ disconnect:
 A demoted master therefore closes its clients after their pending replies, as Sentinel does with CLIENT KILL.
 Commands that were postponed during a switchover or a restart have not run, so a retry is safe.
 
-The name may point to the former master for a moment longer. A write that arrives then is delayed and
-disconnected too. That gives the operator time and costs the client one attempt, of three or more by default.
-Later, the node behaves like any replica and answers writes with READONLY. If the name switches early, the
-candidate postpones writes until its promotion.
+The name may point to the former master for a moment longer. A client that connects then is delayed and
+disconnected at its first write or PUBLISH, however late that comes. The delay gives the operator time, and
+costs the client one attempt, of three or more by default. For later connections, the node behaves like any
+replica and answers writes with READONLY. If the name switches early, the candidate postpones writes until its
+promotion.
 
 A master serves only while it owns all slots. With `REDOUBT VOTERS`, writes wait while the write fence is
 engaged. Once the majority counts as lost, the writing client is disconnected and may find the successor.
@@ -80,7 +81,7 @@ class StandaloneClients:
         self.is_candidate = False
         # Whether clients regard this node as the master, even while it awaits its role after a restart.
         self.was_master = False
-        # When this node was demoted, or 0 if it is the master or the demotion is long past.
+        # When this node was demoted, or 0 if it is the master or no client from that time is left.
         self.succeeded_ms = 0
         # Only the write fence's deadline can hold a command back.
         self.is_steady = False
@@ -90,7 +91,7 @@ class StandaloneClients:
         if self.topology.myself.slots == ALL_SLOTS:
             self.was_master = True
             self.succeeded_ms = 0
-        elif self.state.now_ms - self.succeeded_ms >= SUCCESSION_MS:
+        elif self.succeeded_ms and not self._may_have_late_clients():
             self.succeeded_ms = 0
         was_candidate = self.is_candidate
         is_notified = self.manual_failover.notice.is_pending(self.state.now_ms)
@@ -104,14 +105,24 @@ class StandaloneClients:
         if bool(self.state.gates & GATE_CLUSTER) != is_asked:
             self.state.set_gate(GATE_CLUSTER, is_asked)
 
+    def _may_have_late_clients(self) -> bool:
+        """Return whether a client that was looking for the master may still arrive or be connected."""
+        for ctx in self.state.sessions.values():  # oldest first
+            if not self._is_late(ctx.created_ms):
+                return False
+            if not (ctx.is_replica or ctx.is_master_link or can_find_master(ctx)):
+                return True
+        return self._is_late(self.state.now_ms)
+
+    def _is_late(self, connected_ms: int) -> bool:
+        return self.succeeded_ms != 0 and connected_ms < self.succeeded_ms + SUCCESSION_MS
+
     def _lacks_slots(self) -> bool:
         myself = self.topology.myself
         return myself.is_master and myself.slots != ALL_SLOTS
 
     def refusal(self, ctx: Session, flags: int, argv: list[bytes]) -> Reply:
-        """Return None if a command with keys may run, or else its reply. For EXEC, `flags` covers the
-        queue.
-        """
+        """Return None if a command may run, or else its reply. For EXEC, `flags` covers the queue."""
         if self._lacks_slots():
             return WITHOUT_SLOTS
         is_write = flags & (WRITE | MAY_REPLICATE) != 0
@@ -131,7 +142,7 @@ class StandaloneClients:
         if self.is_candidate:
             holds.postpone(ctx, argv, wait_reasons.FAILOVER)
             return NO_REPLY
-        return self._close_soon(ctx) if self.succeeded_ms else None
+        return self._close_soon(ctx) if self._is_late(ctx.created_ms) else None
 
     def _expects_master(self, ctx: Session, is_write: bool) -> bool:
         """Return whether a client may have come through the master's Service. Its reads must not be stale."""

@@ -76,6 +76,7 @@ __all__ = [
     "NO_MANDATORY_KEYS",
     "NO_MULTI",
     "OW",
+    "POPS",
     "PUBSUB",
     "PUBSUB_GROUP",
     "READONLY",
@@ -149,6 +150,7 @@ UNQUEUED: Final = 1 << 25  # runs immediately inside MULTI: EXEC, DISCARD, MULTI
 SUBSCRIBED: Final = 1 << 26  # allowed for a RESP2 client in subscriber mode
 STOPS_ON_DISK_ERROR: Final = 1 << 27  # rejected like a write after a failed save, so PING shows the error
 ROUTED_BY_CURSOR: Final = 1 << 28  # the first argument is routed like a key, unless it is the cursor 0
+POPS: Final = 1 << 29  # takes an element for the client, so a departed client must not run it late
 
 FLAG_NAMES: Final = {
     WRITE: "write", READONLY: "readonly", DENYOOM: "denyoom", MODULE: "module", ADMIN: "admin",
@@ -443,7 +445,7 @@ def _gates(row: Row) -> int:
         gates |= gate.GATE_AUTH | gate.GATE_ACL
     if not flags & UNQUEUED or row.name == "exec":
         gates |= gate.GATE_MULTI
-    if row.key_specs or flags & MOVABLE_KEYS or row.name == "exec":
+    if row.key_specs or flags & (MOVABLE_KEYS | MAY_REPLICATE) or row.name == "exec":
         gates |= gate.GATE_CLUSTER
     if (gates & gate.GATE_CLUSTER or flags & (WRITE | READONLY)) and not flags & PUBSUB:
         gates |= gate.GATE_SYNCHRONOUS | gate.GATE_NO_QUORUM
@@ -459,7 +461,7 @@ def _gates(row: Row) -> int:
         gates |= gate.GATE_AWAITING
     if flags & (WRITE | READONLY):
         gates |= gate.GATE_REDIRECT
-    if flags & BLOCKING and flags & WRITE:
+    if flags & (BLOCKING | POPS) and flags & WRITE:
         gates |= gate.GATE_HUNG_UP
     if not flags & SUBSCRIBED:
         gates |= gate.GATE_SUBSCRIBER

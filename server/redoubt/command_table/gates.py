@@ -34,7 +34,7 @@ GATE_SYNCHRONOUS: Final = 1 << 20  # synchronous master: data commands record wh
 GATE_NO_QUORUM: Final = 1 << 21  # synchronous master that cannot commit: data commands
 GATE_OVERFULL: Final = 1 << 22  # close to the hard memory limit: commands that accumulate memory
 GATE_REDIRECT: Final = 1 << 24  # CLIENT CAPA redirect: a replica redirects reads and writes
-GATE_HUNG_UP: Final = 1 << 25  # a waiting client has disconnected: blocking writes
+GATE_HUNG_UP: Final = 1 << 25  # a waiting client has disconnected: pops
 
 GATES_OF_EVERY_COMMAND: Final = GATE_PAUSED | GATE_ASKING | GATE_PUSHES | GATE_TRACKING | GATE_NO_TOUCH
 

@@ -14,9 +14,11 @@ from redoubt.clients import audit, holds, pauses, permissions, redirects
 from redoubt.clients.transaction import end_transaction, reject_command
 from redoubt.command_table.declare import (
     ADMIN,
+    BLOCKING,
     DENYOOM,
     MAY_REPLICATE,
     NO_MULTI,
+    POPS,
     SUBSCRIBED,
     UNQUEUED,
     WRITE,
@@ -163,7 +165,7 @@ def admit_as(ctx: Session, row: Row, argv: list[bytes], gates: int, flags: int) 
         return LOADING
     if gates & GATE_BUSY:
         return ctx.state.scripting.busy_refusal()
-    if gates & GATE_HUNG_UP and may_block(ctx, row, argv):
+    if gates & GATE_HUNG_UP and (may_block(ctx, row, argv) or is_late_pop(ctx, flags)):
         return HUNG_UP  # The command would take an element that nobody receives.
     if gates & GATE_PAUSED and is_paused(ctx, row, argv, flags):
         pauses.postpone_for_pause(ctx, argv)
@@ -293,11 +295,16 @@ def subscriber_refusal(name: bytes) -> ErrorReply:
 
 def may_block(ctx: Session, row: Row, argv: list[bytes]) -> bool:
     """Return whether this call of a blocking write would wait for an element if there were none."""
-    if ctx.transaction is not None or ctx.is_atomic:
+    if not row.flags & BLOCKING or ctx.transaction is not None or ctx.is_atomic:
         return False
     if row.name != "xreadgroup":
         return True
     return b"BLOCK" in [word.upper() for word in argv[1 : len(argv) - 2 * len(keys_of(row, argv) or [])]]
+
+
+def is_late_pop(ctx: Session, flags: int) -> bool:
+    """Return whether a pop belongs to a client that left during a postponement. EXEC counts as a whole."""
+    return flags & (POPS | BLOCKING) != 0 and ctx.wait.has_left_postponed and not ctx.is_atomic
 
 
 def is_paused(ctx: Session, row: Row, argv: list[bytes], flags: int) -> bool:

@@ -179,7 +179,7 @@ class ClientConnections(SessionOwner):
             out.append(_take_joined(out))
         if ctx.pushes:
             ctx.release_pushes()
-        if (out or ctx.closes_after_flush) and not ctx.is_dirty:
+        if out and not ctx.is_dirty:
             state.mark_dirty(ctx)
         state.memory.note(ctx.parser.consumed_bytes() - consumed_before + out_bytes)
 
@@ -242,7 +242,7 @@ class ClientConnections(SessionOwner):
         error = ErrorReply(b"ERR Protocol error: " + text)
         count_error(self.state, error)
         ctx.out.append(encoded(error))
-        ctx.closes_after_flush = True
+        ctx.state.close_after_flush(ctx)
 
     def resume(self) -> bool:
         """Resume the unblocked and interrupted sessions, and return whether there were any.
@@ -311,8 +311,6 @@ class ClientConnections(SessionOwner):
         state.current = None
         if ctx.pushes:
             ctx.release_pushes()
-        if ctx.closes_after_flush:
-            state.mark_dirty(ctx)
 
 
 def may_yield(ctx: Session, count: int) -> bool:

@@ -372,4 +372,4 @@ class Runtime(Reactor):
         """Close a link immediately. A link that is still connecting closes when the attempt ends."""
         handle = link.handle
         if isinstance(handle, Stream):
-            handle.abort()
+            handle.close_now()

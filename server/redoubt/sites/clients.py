@@ -83,7 +83,7 @@ class SiteClients:
     def dismiss_writer(self, ctx: Session) -> None:
         """Close a connection after the reply to its refused write."""
         if self._has_primary_moved() and not ctx.cluster_mode.knows_redoubt:
-            ctx.closes_after_flush = True
+            ctx.state.close_after_flush(ctx)
 
     def redirection(self) -> tuple[str, int] | None:
         """Return the address of the primary site, if external cluster clients must go there."""

@@ -187,6 +187,14 @@ class ServerState:
             link.is_closed = True
             self.effects.append(Close(link))
 
+    def close_after_flush(self, link: Link) -> None:
+        """Close a link in an orderly way after its output, including the reply of a running command.
+
+        For a client that may be waiting, call `holds.close_after_replies`.
+        """
+        link.closes_after_flush = True
+        self.mark_dirty(link)
+
     def close_unanswered(self) -> None:
         """Close the clients with unwritten replies, because those replies would be false acknowledgments."""
         for link in self.dirty_lanes[LANE_CLIENT]:
@@ -388,6 +396,11 @@ class Wait:
         self.backlog: InputBacklog | None = None  # follows the input in the parser
         self.ended_ms = 0  # when the client hung up, or when a command last ran after that; 0 until then
         self.has_all_input = False  # nothing is left in the socket either
+        self.has_left_postponed = False  # the client hung up while a command was postponed
+        # The client's total input when it fell silent, and when that silence had lasted. See `holds.py`.
+        self.silent_at_bytes = -1
+        self.silent_since_ms = 0
+        self.awaiting_at_bytes = -1
         self.output_bytes_at_yield = 0
         self.is_dropped = False
 

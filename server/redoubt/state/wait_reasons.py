@@ -59,6 +59,7 @@ class End(Enum):
     # All commands run and are answered, except that a blocking pop gets an error instead of an element.
     FINISH = "finish"
     # Like FINISH, with a time limit. Otherwise clients that time out and reconnect would fill maxclients.
+    # A postponed pop gets an error. A client that waited before it closed has timed out, and is abandoned.
     GRACE = "grace"
     # The session ends, as on Redis, which makes the client wait for the same cause.
     ABANDON = "abandon"
@@ -105,7 +106,7 @@ KEYS: Final =          Reason("keys",           Stage.BLOCKED,   Input.BUFFERED,
 REPLICAS: Final =      Reason("replicas",       Stage.BLOCKED,   Input.BUFFERED, End.ABANDON, True,   False)
 # A search command that takes several time slices. Ends at the query's timeout.
 SEARCH: Final =        Reason("search",         Stage.BLOCKED,   Input.BOUNDED,  End.GRACE,   True,   False)
-# SHUTDOWN and REDOUBT SWITCHOVER. Each has a timeout.
+# SHUTDOWN and REDOUBT HANDOVER. Each has a timeout.
 OPERATION: Final =     Reason("operation",      Stage.BLOCKED,   Input.BOUNDED,  End.FINISH,  True,   False)
 # A reply that is certain to follow, as after SAVE, MIGRATE or CONFIG REWRITE.
 RESULT: Final =        Reason("result",         Stage.BLOCKED,   Input.BOUNDED,  End.FINISH,  False,  False)

@@ -294,3 +294,15 @@ def test_a_server_without_a_good_certificate_does_not_start(ca: Authority) -> No
     assert "Failed to configure TLS: tls-key-file '/gone': No such file or directory. Exiting." in done.stdout
     with socket.socket() as probe:
         assert probe.connect_ex(("127.0.0.1", port)) != 0
+
+
+def test_an_idle_client_that_the_server_closes_gets_close_notify(
+    server: ServerProcess, ca: Authority, tls_port: int
+) -> None:
+    context = ca.client_context("client")
+    context.options &= ~ssl.OP_IGNORE_UNEXPECTED_EOF
+    plain = socket.create_connection(("127.0.0.1", tls_port), PROCESS_TIMEOUT_S)
+    with context.wrap_socket(plain, server_hostname="localhost", suppress_ragged_eofs=False) as idle:
+        idle.sendall(b"CLIENT ID\r\n")
+        assert server.connect().ask("CLIENT", "KILL", "ID", int(idle.recv(99)[1:])) == 1
+        assert idle.recv(99) == b""

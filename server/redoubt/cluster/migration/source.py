@@ -494,8 +494,7 @@ class Export(LinkOwner):
             if link.handle is None:
                 self.state.close(link)
             else:
-                link.closes_after_flush = True
-                self.state.mark_dirty(link)
+                self.state.close_after_flush(link)
 
     def _forget_link(self) -> None:
         link, self._link = self._link, None

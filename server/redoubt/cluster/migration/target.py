@@ -365,5 +365,4 @@ class Import:
         session, self.session = self.session, None
         if session is not None:
             session.is_slot_import = False
-            session.closes_after_flush = True
-            self.state.mark_dirty(session)
+            self.state.close_after_flush(session)

@@ -135,7 +135,7 @@ class SentinelPort(SessionOwner):
                     holds.hold(ctx, UNREAD_OUTPUT)
         except ProtocolError as error:
             send_reply(ctx, ErrorReply(b"ERR Protocol error: " + error.text))
-            ctx.closes_after_flush = True
+            ctx.state.close_after_flush(ctx)
 
     # Commands.
 

@@ -181,7 +181,7 @@ def _kill(ctx: Session, client_filter: Filter) -> int:
     killed = client_filter.select(ctx.state)
     for session in killed:
         if session is ctx:
-            ctx.closes_after_flush = True
+            ctx.state.close_after_flush(ctx)
         else:
             ctx.state.close(session)
     return len(killed)

@@ -99,7 +99,7 @@ def echo(ctx: Session, argv: list[bytes]) -> Reply:
     summary="Close the connection after all pending replies are sent.",
 )
 def quit_connection(ctx: Session, argv: list[bytes]) -> Reply:
-    ctx.closes_after_flush = True
+    ctx.state.close_after_flush(ctx)
     return OK
 
 

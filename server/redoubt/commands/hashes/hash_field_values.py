@@ -12,7 +12,18 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from redoubt.command_table.declare import ACCESS, DELETE, DENYOOM, FAST, HASH, RW, UPDATE, WRITE, command
+from redoubt.command_table.declare import (
+    ACCESS,
+    DELETE,
+    DENYOOM,
+    FAST,
+    HASH,
+    POPS,
+    RW,
+    UPDATE,
+    WRITE,
+    command,
+)
 from redoubt.commands.hash_replicas import admit_field_ttls, admit_hsetex
 from redoubt.commands.hashes.hash import put_fields, remove_fields, writable_hash
 from redoubt.commands.hashes.hash_expiry import (
@@ -41,7 +52,7 @@ _EXPIRY_USAGE: Final = "EX seconds | PX milliseconds | EXAT unix-time-seconds | 
     "HGETDEL",
     "key FIELDS (numfields:integer field...)",
     group=HASH,
-    flags=WRITE | FAST,
+    flags=WRITE | FAST | POPS,
     key_flags=RW | ACCESS | DELETE,
     since="8.0.0",
     complexity="O(N) for N fields",

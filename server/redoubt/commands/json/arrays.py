@@ -8,7 +8,7 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
-from redoubt.command_table.declare import READONLY, WRITE
+from redoubt.command_table.declare import POPS, READONLY, WRITE
 from redoubt.commands.arguments import integer
 from redoubt.commands.json.access import (
     GROWS,
@@ -62,7 +62,7 @@ def json_arrinsert(ctx: Session, argv: list[bytes]) -> Reply:
 @json_command(
     "ARRPOP",
     "key [FORMAT <STRINGS | EXPAND1 | EXPAND>] [path [index]]",
-    WRITE,
+    WRITE | POPS,
     PER_BYTE,
     "Remove and return an element of JSON arrays.",
 )

@@ -21,7 +21,7 @@ from mypy_extensions import mypyc_attr
 
 from redoubt.clients import key_waits
 from redoubt.clients.key_waits import KeyWaiter
-from redoubt.command_table.declare import ACCESS, BLOCKING, READONLY, RO, STREAM, WRITE, command
+from redoubt.command_table.declare import ACCESS, BLOCKING, POPS, READONLY, RO, STREAM, WRITE, command
 from redoubt.commands.arguments import Arguments
 from redoubt.commands.reply_size import (
     REPLY_BYTES_UNCHECKED,
@@ -385,7 +385,7 @@ def xread(ctx: Session, argv: list[bytes]) -> Reply:
     "GROUP (group consumer) [COUNT count] [BLOCK milliseconds] [CLAIM min-idle-time:integer] [NOACK]"
     " STREAMS (key... id...)",
     group=STREAM,
-    flags=WRITE | BLOCKING,
+    flags=WRITE | BLOCKING | POPS,
     key_flags=RO | ACCESS,
     since="5.0.0",
     complexity="O(N) for N entries returned. Each blocked client adds O(1) to XADD",

@@ -22,6 +22,7 @@ from collections.abc import Callable
 from typing import Final
 
 from redoubt.runtime.net import receiving
+from redoubt.runtime.net.lingering import free_descriptor
 from redoubt.runtime.net.poller import Poller, Watched
 from redoubt.runtime.net.readiness import READABLE
 from redoubt.runtime.net.sockets import has_tcp_options, set_tcp_options
@@ -82,7 +83,7 @@ class Acceptor(Watched):
                 peer = local = self.unix_address
             elif not self.inherits_options:
                 self.ensure_options(descriptor)
-            if self.refuse is not None and is_spare(descriptor):
+            if self.refuse is not None and is_spare(descriptor) and not free_descriptor(self.poller):
                 self.refuse(descriptor)
             else:
                 Transport(self.poller, descriptor, peer, local, self.is_local).start(self.make)

@@ -50,6 +50,7 @@ class Poller:
         self.watched: list[Watched | None] = []  # by descriptor
         # The poller releases these between events, because the node is not reentrant.
         self.ended: list[Watched] = []
+        self.lingering: dict[int, Watched] = {}  # by descriptor, oldest first. See `lingering.py`.
         self.is_continuing = False  # the node asked for another iteration before uvloop's turn
         readiness = Readiness(reactor.loop)
         self._change: Callable[[int, int, int], None] = readiness.change

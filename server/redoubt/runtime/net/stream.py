@@ -135,6 +135,7 @@ class Stream(Receiver):
             link = self.reactor.node.accepted(self.kind, peer, local, now_ms)
             self.link = link
             link.handle = self
+            transport.lingers = link.lane == LANE_CLIENT
             if link.lane == LANE_CLIENT and self.is_charged():
                 kernel_queues.bound_queues(self.descriptor)
         else:
@@ -408,6 +409,22 @@ class Stream(Receiver):
         self.is_reading = True
         if not self.transport.is_closing():
             self.transport.resume_reading()
+
+    def close_now(self) -> None:
+        """Close without waiting for output. An idle client sees an orderly end, with TLS's close_notify."""
+        is_client = self.kind >= 0 and not self.has_priority
+        if is_client and not self.is_ended and not self.transport.is_closing() and self.is_idle():
+            self.finish()
+            self.is_ended = True
+            self.transport.abort()  # A full socket would keep the alert waiting.
+        else:
+            self.abort()
+
+    def is_idle(self) -> bool:
+        """Return whether nothing waits in either direction."""
+        if self.buffered_bytes() or queued_bytes(self.descriptor, FIONREAD):
+            return False
+        return self.transport.is_local or not queued_bytes(self.descriptor, SIOCOUTQNSD)
 
     def abort(self) -> None:
         """Close immediately and drop unsent output, including a client's charged output in the kernel."""

@@ -290,6 +290,9 @@ class TlsStream(Stream):
             self.send_protocol_records()
             self.transport.close()
 
+    def is_idle(self) -> bool:
+        return self.is_established and super().is_idle()
+
     def abort(self) -> None:
         self.plaintext = None
         super().abort()

@@ -13,6 +13,7 @@ from typing import Final
 
 from mypy_extensions import mypyc_attr
 
+from redoubt.runtime.net.lingering import linger
 from redoubt.runtime.net.output_queue import OutputQueue
 from redoubt.runtime.net.poller import Poller, Watched
 from redoubt.runtime.net.readiness import READABLE, WRITABLE
@@ -66,6 +67,8 @@ class Transport(Watched):
         self.closes_when_sent = False
         self.is_ended = False
         self.has_peer_ended = False
+        self.lingers = False  # Set by the receiver. After `close`, the socket waits for the peer's close.
+        self.has_output_ended = False
         self.error: OSError | None = None
         self.unsent: OutputQueue | None = None  # An empty queue would take 700 bytes.
 
@@ -150,6 +153,7 @@ class Transport(Watched):
         tcp = socket.socket(socket.AF_INET, socket.SOCK_STREAM, 0, self.descriptor)
         try:
             tcp.shutdown(socket.SHUT_WR)
+            self.has_output_ended = True
         except OSError:
             pass  # The peer has already reset the connection.
         finally:
@@ -179,7 +183,10 @@ class Transport(Watched):
         try:
             receiver.connection_lost(error)
         finally:
-            os.close(descriptor)
+            if self.lingers and self.has_output_ended:
+                linger(self.poller, descriptor)
+            else:
+                os.close(descriptor)
 
     def _read(self) -> None:
         for _ in range(CALLS_MAX):
