@@ -12,6 +12,7 @@ from typing import Any
 
 from devcluster import commits, toolchain
 from devcluster.cluster import DevCluster
+from devcluster.fault_commands import add_node_faults, inject_node_fault
 from devcluster.faults import FaultLacking
 from devcluster.state import Settings
 
@@ -87,13 +88,7 @@ def _parser() -> argparse.ArgumentParser:
     about = "Delay of each write, up to 30. Default: 2.5."
     slow.add_argument("seconds", type=float, nargs="?", default=2.5, help=about)
     command("heal-api", _heal_api, "Undo slow-api.")
-    for name, about in (
-        ("lose-node", "Simulate a power failure of a node."),
-        ("restore-node", "Restart a lost node, even if its Node object was deleted."),
-    ):
-        loss = command(name, _node_fault, about)
-        loss.add_argument("node", help="Name of the node.")
-        loss.set_defaults(fault=name)
+    add_node_faults(lambda name, about: command(name, _node_fault, about))
     return parser
 
 
@@ -139,7 +134,7 @@ def _fault(cluster: DevCluster, chosen: argparse.Namespace) -> None:
 
 
 def _node_fault(cluster: DevCluster, chosen: argparse.Namespace) -> None:
-    getattr(cluster.faults, chosen.fault.replace("-", "_"))(chosen.node)
+    inject_node_fault(cluster.faults, chosen)
 
 
 def _heal(cluster: DevCluster, _: argparse.Namespace) -> None:

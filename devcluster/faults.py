@@ -22,7 +22,9 @@ from enum import StrEnum
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
+from devcluster.commands import run
 from devcluster.kubelet.sized_volumes import why_no_sized_volumes
+from devcluster.node_faults import NodeFaults, drop_rules
 
 if TYPE_CHECKING:
     from devcluster.cluster import DevCluster
@@ -30,6 +32,8 @@ if TYPE_CHECKING:
 
 # A peer that is isolated, slow or frozen may never take the data.
 DELIVERY_TIMEOUT_S: Final = 10.0
+SLOW_FSYNC_S: Final = 3
+STALLED_FSYNC_S: Final = 3600
 TCP_ESTABLISHED: Final = "01"
 FILTER_TABLE: Final = """\
 add table ip {table}
@@ -54,6 +58,9 @@ class Fault(StrEnum):
     FULL_DISK = "full-disk"  # Writes to a Pod's volume fail with ENOSPC.
     DAMAGE_FILES = "damage-files"  # Zeros in the RDB and AOF files of a Pod's volume.
     SLOW_API = "slow-api"  # The API server delays the writes of Pods.
+    CUT_API = "cut-api"  # A running node cannot reach the API server.
+    BAD_LINK = "bad-link"  # A node's link is cut or loses packets.
+    BAD_DISK = "bad-disk"  # A node's disk is stalled or slow.
 
 
 class FaultLacking(Exception):
@@ -67,6 +74,10 @@ class Faults(Protocol):
 
     @property
     def lacking(self) -> Mapping[Fault, str]: ...
+
+    @property
+    def nodes(self) -> NodeFaults:
+        """The faults of nodes that keep running."""
 
     def kill(self, pod: str, namespace: str = "default", container: str = "") -> None:
         """Send SIGKILL to a container's process, and wait until it is dead."""
@@ -115,6 +126,7 @@ class DevclusterFaults:
 
     def __init__(self, cluster: DevCluster) -> None:
         self._cluster = cluster
+        self.nodes: Final = SimulatedNodeFaults(cluster)
         self.delivers_before_kill = False
         """Whether `kill` first stops the process and lets the kernel deliver what the process has written.
 
@@ -125,7 +137,11 @@ class DevclusterFaults:
 
     @property
     def lacking(self) -> Mapping[Fault, str]:
-        reasons = dict.fromkeys((Fault.SILENT_LOSS, Fault.ISOLATE, Fault.SLOW), _why_no_packet_filter())
+        reasons = dict.fromkeys(
+            (Fault.SILENT_LOSS, Fault.ISOLATE, Fault.SLOW, Fault.BAD_LINK), _why_no_packet_filter()
+        )
+        if os.geteuid() != 0 or not shutil.which("strace"):
+            reasons[Fault.BAD_DISK] = "delayed system calls need root and strace"
         reasons[Fault.FULL_DISK] = why_no_sized_volumes()
         return {fault: reason for fault, reason in reasons.items() if reason}
 
@@ -151,13 +167,13 @@ class DevclusterFaults:
         """Power off a node. With nftables, drop its packets first, so that no peer sees a close."""
         if Fault.SILENT_LOSS not in self.lacking:
             self._filter(f"add element ip {self._table} lost {{ {self._pod_range(node)} }}")
-        self._ask("lose-node", node=node)
+        self._cluster.ask_kubelet("/node-faults/lose", {"node": node})
 
     def restore_node(self, node: str) -> None:
         if Fault.SILENT_LOSS not in self.lacking:
             command = ["nft", "delete", "element", "ip", self._table, "lost", "{", self._pod_range(node), "}"]
             subprocess.run(command, capture_output=True)  # Fails if the rules were already removed.
-        self._ask("restore-node", node=node)
+        self._cluster.ask_kubelet("/node-faults/restore", {"node": node})
 
     def isolate(self, pod: str, namespace: str = "default") -> None:
         _require(self, Fault.ISOLATE)
@@ -200,20 +216,63 @@ class DevclusterFaults:
         return _table_of(self._cluster.settings.block)
 
     def _pod_range(self, node: str) -> str:
-        nodes: list[dict[str, str]] = self._cluster.ask_kubelet("/status")["nodes"]
-        found = next((each["pod_range"] for each in nodes if each["name"] == node), None)
-        if not found:
-            raise RuntimeError(f"node {node} does not exist")
-        return found
+        return self.nodes.describe(node)["pod_range"]
 
     def _filter(self, rule: str) -> None:
         table = self._table
-        listed = subprocess.run(["nft", "list", "table", "ip", table], capture_output=True)
+        listed = subprocess.run(["nft", "list", "set", "ip", table, "lost"], capture_output=True)
         script = "" if listed.returncode == 0 else FILTER_TABLE.format(table=table)
         subprocess.run(["nft", "-f", "-"], input=script + rule, text=True, check=True, capture_output=True)
 
     def _ask(self, fault: str, **details: str) -> None:
         self._cluster.ask_kubelet(f"/faults/{fault}", details)
+
+
+class SimulatedNodeFaults(NodeFaults):
+    """The faults of a devcluster's nodes. The operator connects from 127.0.0.1, which belongs to no node."""
+
+    def __init__(self, cluster: DevCluster) -> None:
+        self._cluster = cluster
+
+    def describe(self, node: str) -> dict[str, str]:
+        """Return the kubelet's record of a node."""
+        nodes: list[dict[str, str]] = self._cluster.ask_kubelet("/status")["nodes"]
+        if found := next((each for each in nodes if each["name"] == node), None):
+            return found
+        raise RuntimeError(f"node {node} does not exist")
+
+    def cut_api(self, node: str) -> None:
+        self._cluster.ask_kubelet("/node-faults/cut-api", {"node": node})
+
+    def stall_disk(self, node: str) -> None:
+        self._delay_disk(node, STALLED_FSYNC_S)
+
+    def slow_disk(self, node: str) -> None:
+        self._delay_disk(node, SLOW_FSYNC_S)
+
+    def heal(self, node: str) -> None:
+        self._cluster.ask_kubelet("/node-faults/heal", {"node": node})
+        if not _why_no_packet_filter():
+            self._drop(node, [])
+
+    def _delay_disk(self, node: str, delay_s: int) -> None:
+        _require(self._cluster.faults, Fault.BAD_DISK)
+        details = {"node": node, "strace": shutil.which("strace"), "delay_s": delay_s}
+        self._cluster.ask_kubelet("/node-faults/delay-disk", details)
+
+    def _addresses(self, node: str) -> str:
+        found = self.describe(node)
+        return f"{{ {found['address']}, {found['pod_range']} }}"
+
+    def _drop(self, node: str, matches: list[str]) -> None:
+        _require(self._cluster.faults, Fault.BAD_LINK)
+        # TCP would notice a drop in the output hook, and send the packet again without a timeout.
+        run(
+            "nft",
+            "-f",
+            "-",
+            input=drop_rules(_table_of(self._cluster.settings.block), node, "input", matches),
+        )
 
 
 class RealnodeFaults:
@@ -228,12 +287,16 @@ class RealnodeFaults:
     def __init__(self, directory: str | Path | None = None) -> None:
         root = Path(directory or os.environ["REDOUBT_REALNODE"])
         self._kubectl = [str(root / "bin" / "kubectl"), f"--kubeconfig={root / 'k8s' / 'admin.conf'}"]
-        self._ctr = ["ctr", "-a", f"{os.environ.get('RUN', '/run/rt')}/ctd.sock", "-n", "k8s.io"]
+
+    @property
+    def nodes(self) -> NodeFaults:
+        raise FaultLacking(f"{self.provider} has only one node")
 
     @property
     def lacking(self) -> Mapping[Fault, str]:
         lacking = dict.fromkeys(
-            (Fault.LOSE_NODE, Fault.SILENT_LOSS), "its only node also runs the control plane"
+            (Fault.LOSE_NODE, Fault.SILENT_LOSS, Fault.CUT_API, Fault.BAD_LINK, Fault.BAD_DISK),
+            "its only node also runs the control plane",
         )
         lacking[Fault.FULL_DISK] = "its volumes are directories of the machine's own disk"
         lacking |= dict.fromkeys((Fault.DAMAGE_FILES, Fault.SLOW_API), "only devcluster's kubelet injects it")
@@ -246,9 +309,10 @@ class RealnodeFaults:
 
     def kill(self, pod: str, namespace: str = "default", container: str = "") -> None:
         _require(self, Fault.KILL)
-        identity = self._container_id(pod, namespace, container)
+        manifest = self._pod(pod, namespace)
+        identity = self._container_id(manifest, container)
         # Send SIGKILL from outside the PID namespace, as the OOM killer does.
-        _run([*self._ctr, "task", "kill", "-s", "SIGKILL", identity])
+        run(*self._ctr(manifest), "task", "kill", "-s", "SIGKILL", identity)
 
     def freeze(self, pod: str, namespace: str = "default") -> None:
         self._signal_pod(pod, namespace, "pause")
@@ -257,7 +321,7 @@ class RealnodeFaults:
         self._signal_pod(pod, namespace, "resume")
 
     def delete(self, pod: str, namespace: str = "default") -> None:
-        _run([*self._kubectl, "delete", "pod", pod, "-n", namespace, "--wait=false"])
+        run(*self._kubectl, "delete", "pod", pod, "-n", namespace, "--wait=false")
 
     def lose_node(self, node: str) -> None:
         _require(self, Fault.LOSE_NODE)
@@ -300,18 +364,22 @@ class RealnodeFaults:
 
     def process_id(self, pod: str, namespace: str = "default") -> int:
         """Return the ID on this machine of the main process in a Pod's first container."""
-        identity = self._container_id(pod, namespace, "")
-        tasks = (line.split() for line in _run([*self._ctr, "task", "ls"]).splitlines())
+        manifest = self._pod(pod, namespace)
+        identity = self._container_id(manifest, "")
+        tasks = (line.split() for line in run(*self._ctr(manifest), "task", "ls").splitlines())
         return next(int(task[1]) for task in tasks if task[0] == identity)
 
     def _signal_pod(self, pod: str, namespace: str, verb: str) -> None:
         _require(self, Fault.FREEZE)
         manifest = self._pod(pod, namespace)
         for status in manifest["status"]["containerStatuses"]:
-            _run([*self._ctr, "task", verb, self._current_id(manifest, status)])
+            run(*self._ctr(manifest), "task", verb, self._current_id(manifest, status))
 
-    def _container_id(self, pod: str, namespace: str, container: str) -> str:
-        manifest = self._pod(pod, namespace)
+    def _ctr(self, pod: Mapping[str, Any]) -> list[str]:
+        """Return the command for the containerd that runs a Pod."""
+        return ["ctr", "-a", f"{os.environ.get('RUN', '/run/rt')}/ctd.sock", "-n", "k8s.io"]
+
+    def _container_id(self, manifest: Mapping[str, Any], container: str) -> str:
         statuses = manifest["status"]["containerStatuses"]
         status = next(each for each in statuses if not container or each["name"] == container)
         return self._current_id(manifest, status)
@@ -320,13 +388,13 @@ class RealnodeFaults:
         """Ask containerd, because the Pod's status names a restarted container only a moment later."""
         labels = {"pod.uid": pod["metadata"]["uid"], "container.name": status["name"]}
         query = ",".join(f'labels."io.kubernetes.{name}"=="{value}"' for name, value in labels.items())
-        known = set(_run([*self._ctr, "containers", "list", "--quiet", query]).split())
-        running = known.intersection(_run([*self._ctr, "tasks", "list", "--quiet"]).split())
+        known = set(run(*self._ctr(pod), "containers", "list", "--quiet", query).split())
+        running = known.intersection(run(*self._ctr(pod), "tasks", "list", "--quiet").split())
         return running.pop() if running else str(status["containerID"]).removeprefix("containerd://")
 
     def _pod(self, pod: str, namespace: str) -> dict[str, Any]:
         parsed: dict[str, Any] = json.loads(
-            _run([*self._kubectl, "get", "pod", pod, "-n", namespace, "-o", "json"])
+            run(*self._kubectl, "get", "pod", pod, "-n", namespace, "-o", "json")
         )
         return parsed
 
@@ -348,6 +416,10 @@ class ApiFaults:
         self._kubectl = [kubectl, f"--kubeconfig={kubeconfig}"]
 
     @property
+    def nodes(self) -> NodeFaults:
+        raise FaultLacking(f"{self.provider} cannot reach the nodes")
+
+    @property
     def lacking(self) -> Mapping[Fault, str]:
         return {fault: "the API cannot signal processes or nodes" for fault in Fault if fault != Fault.DELETE}
 
@@ -361,7 +433,7 @@ class ApiFaults:
         _require(self, Fault.FREEZE)
 
     def delete(self, pod: str, namespace: str = "default") -> None:
-        _run([*self._kubectl, "delete", "pod", pod, "-n", namespace, "--wait=false"])
+        run(*self._kubectl, "delete", "pod", pod, "-n", namespace, "--wait=false")
 
     def lose_node(self, node: str) -> None:
         _require(self, Fault.LOSE_NODE)
@@ -424,10 +496,3 @@ def _why_no_packet_filter() -> str:
     if os.geteuid() != 0:
         return "packet filter rules need root"
     return "" if shutil.which("nft") else "the nft command is not installed"
-
-
-def _run(command: list[str]) -> str:
-    done = subprocess.run(command, capture_output=True, text=True, timeout=60)
-    if done.returncode:
-        raise RuntimeError(f"{' '.join(command)} failed: {done.stderr.strip()}")
-    return done.stdout

@@ -29,7 +29,10 @@ class Realnode:
 
     def __init__(self, directory: str | Path) -> None:
         self.directory: Final = Path(directory)
-        self.faults: Final = RealnodeFaults(directory)
+
+    @cached_property
+    def faults(self) -> RealnodeFaults:
+        return RealnodeFaults(self.directory)
 
     @property
     def kubeconfig(self) -> Path:
@@ -86,26 +89,40 @@ class Realnode:
         self.kubectl("delete", "pv", "-l", VOLUME_LABEL, "--wait=false")
         batch = time.strftime("%H%M%S")
         node = self.kubectl("get", "nodes", "-o", "jsonpath={.items[0].metadata.name}")
-        volumes = [self._volume(f"local-{batch}-{number}", size, node) for number in range(count)]
+        paths = [self.directory / "volumes" / f"local-{batch}-{number}" for number in range(count)]
+        for path in paths:
+            path.mkdir(parents=True)
+        volumes = [local_volume(path, size, node) for path in paths]
         self.kubectl(
             "apply", "-f", "-", input=json.dumps({"kind": "List", "apiVersion": "v1", "items": volumes})
         )
 
-    def _volume(self, name: str, size: str, node: str) -> dict[str, Any]:
-        # Unlike a hostPath volume, a local volume gets the Pod's fsGroup.
-        path = self.directory / "volumes" / name
-        path.mkdir(parents=True)
-        label, _, value = VOLUME_LABEL.partition("=")
-        here = {"key": "kubernetes.io/hostname", "operator": "In", "values": [node]}
-        return {
-            "apiVersion": "v1",
-            "kind": "PersistentVolume",
-            "metadata": {"name": name, "labels": {label: value}},
-            "spec": {
-                "capacity": {"storage": size},
-                "accessModes": ["ReadWriteOnce"],
-                "storageClassName": "",
-                "local": {"path": str(path)},
-                "nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": [here]}]}},
-            },
-        }
+
+def with_resolver(resolver: Path) -> list[str]:
+    """Return the command prefix that gives one program another resolv.conf."""
+    return [
+        "unshare",
+        "--mount",
+        "sh",
+        "-c",
+        'mount --bind "$0" /etc/resolv.conf && exec "$@"',
+        str(resolver),
+    ]
+
+
+def local_volume(path: Path, size: str, node: str, storage_class: str = "") -> dict[str, Any]:
+    """Return a PersistentVolume. Unlike a hostPath volume, a local volume gets the Pod's fsGroup."""
+    label, _, value = VOLUME_LABEL.partition("=")
+    here = {"key": "kubernetes.io/hostname", "operator": "In", "values": [node]}
+    return {
+        "apiVersion": "v1",
+        "kind": "PersistentVolume",
+        "metadata": {"name": path.name, "labels": {label: value}},
+        "spec": {
+            "capacity": {"storage": size},
+            "accessModes": ["ReadWriteOnce"],
+            "storageClassName": storage_class,
+            "local": {"path": str(path)},
+            "nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": [here]}]}},
+        },
+    }

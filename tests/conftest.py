@@ -57,12 +57,13 @@ def pytest_cmdline_main(config: pytest.Config) -> None:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_setup(item: pytest.Item) -> None:
-    """Download the programs that tests run by name: Redis 7.0, and nft for network faults."""
+    """Download the programs that tests run by name: Redis 7.0, and nft and strace for faults."""
     marks = {mark.name for mark in item.iter_markers()}
     if marks & {"process", "differential", "cluster"}:
         reference_servers.reference_program(reference_servers.DEFAULT)
     if "cluster" in marks:
         utilities.program("nft")
+        utilities.program("strace")
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:

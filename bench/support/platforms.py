@@ -14,6 +14,7 @@ from pathlib import Path
 from bench.support.report import WRITE_HELP
 from devcluster.cluster import DevCluster
 from devcluster.deployment import Deployment, Platform
+from devcluster.nodes.cluster import real_platform
 from devcluster.realnode import Realnode
 from testbed.archive_store import ArchiveStore
 from testbed.s3 import CREDENTIALS, s3_server
@@ -35,7 +36,7 @@ def platform(resources: ExitStack, *, delivers_before_kill: bool = False) -> Pla
     Set `delivers_before_kill` to require zero loss after a kill. See `DevclusterFaults`.
     """
     if directory := os.environ.get("REDOUBT_REALNODE"):
-        node = Realnode(directory)
+        node = real_platform(directory)
         node.restrict()
         Deployment(node).install_operator()
         return node

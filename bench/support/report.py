@@ -92,8 +92,9 @@ def display_name(name: str) -> str:
 
 def where() -> str:
     """Return the Kubernetes platform under test and the build of its servers."""
-    if os.environ.get("REDOUBT_REALNODE"):
-        return "real node, compiled"
+    if directory := os.environ.get("REDOUBT_REALNODE"):
+        record = Path(directory, "build")  # devcluster.nodes writes this file.
+        return f"real node, {record.read_text() if record.exists() else 'compiled'}"
     return "devcluster, compiled" if os.environ.get("REDOUBT_COMPILED") == "1" else "devcluster, interpreted"
 
 

@@ -17,6 +17,7 @@ from aiohttp import web
 from devcluster.kubelet.file_damage import damage_files
 from devcluster.kubelet.sized_volumes import SIZED_CLASS
 from devcluster.kubelet.slow_api import SlowApi
+from devcluster.kubelet.slow_disks import SlowDisks
 
 if TYPE_CHECKING:
     from devcluster.kubelet.kubelet import Kubelet
@@ -38,7 +39,13 @@ async def serve_control(kubelet: Kubelet) -> None:
 
     control = _Control(kubelet)
     application = web.Application(middlewares=[authenticated])
-    application.add_routes([web.get("/status", control.status), web.post("/faults/{fault}", control.fault)])
+    application.add_routes(
+        [
+            web.get("/status", control.status),
+            web.post("/faults/{fault}", control.fault),
+            web.post("/node-faults/{fault}", control.node_fault),
+        ]
+    )
     runner = web.AppRunner(application, access_log=None)
     await runner.setup()
     await web.TCPSite(runner, settings.control_plane_address, settings.control_port).start()
@@ -48,6 +55,7 @@ class _Control:
     def __init__(self, kubelet: Kubelet) -> None:
         self._kubelet = kubelet
         self._slow_api = SlowApi(kubelet.context)
+        self._slow_disks = SlowDisks()
 
     async def status(self, _: web.Request) -> web.Response:
         nodes: list[dict[str, Any]] = [
@@ -93,13 +101,31 @@ class _Control:
                 await self._slow_api.begin(float(asked["delay_s"]))
             case "heal-api":
                 await self._slow_api.end()
-            case "lose-node" | "restore-node" as verb:
-                if asked["node"] not in self._kubelet.nodes:
-                    raise web.HTTPNotFound(text=f"node {asked['node']} does not exist")
-                if verb == "lose-node":
-                    self._kubelet.lose_node(asked["node"])
-                else:
-                    await self._kubelet.restore_node(asked["node"])
+            case unknown:
+                raise web.HTTPNotFound(text=f"unknown fault {unknown}")
+        return web.json_response({})
+
+    async def node_fault(self, request: web.Request) -> web.Response:
+        asked = await request.json()
+        node, kubelet = asked["node"], self._kubelet
+        if node not in kubelet.nodes:
+            raise web.HTTPNotFound(text=f"node {node} does not exist")
+        match request.match_info["fault"]:
+            case "lose":
+                kubelet.lose_node(node)
+                await self._slow_disks.end(node)
+            case "restore":
+                await kubelet.restore_node(node)
+            case "cut-api":
+                kubelet.nodes[node].api_link.clear()
+            case "delay-disk":
+                await self._slow_disks.begin(
+                    node, kubelet.process_ids(node), asked["strace"], asked["delay_s"]
+                )
+            case "heal":
+                await self._slow_disks.end(node)
+                if not kubelet.nodes[node].is_lost and not kubelet.nodes[node].api_link.is_set():
+                    await kubelet.restore_node(node)
             case unknown:
                 raise web.HTTPNotFound(text=f"unknown fault {unknown}")
         return web.json_response({})

@@ -113,11 +113,20 @@ class Kubelet:
                 worker.abandon()
 
     async def restore_node(self, name: str) -> None:
-        """Restore a lost node as after a reboot. Its Pods restart with their volumes."""
+        """Reboot a lost node or reconnect a node, and apply the Pod changes that it missed."""
         await self.nodes[name].restore()
+        present = {pod["metadata"]["uid"] for pod in self._pods.objects.values()}
+        for worker in self.workers.values():
+            if worker.node == name and worker.uid not in present:
+                worker.vanish()
         for pod in list(self._pods.objects.values()):
             if pod["spec"]["nodeName"] == name:
                 self._pod_changed(pod, False)
+
+    def process_ids(self, node: str) -> list[int]:
+        """Return the main process of each running container on a node."""
+        containers = (one for pod in self.workers.values() if pod.node == node for one in pod.containers)
+        return [one.process.pid for one in containers if one.process and one.process.is_running]
 
     def signal_pod(self, namespace: str, name: str, number: signal.Signals) -> bool:
         """Signal all processes of a Pod. Return False if the Pod does not exist."""
@@ -130,6 +139,9 @@ class Kubelet:
 
     def _pod_changed(self, pod: Object, is_gone: bool) -> None:
         self._forwarder.pod_changed(pod)
+        node = self.nodes.get(pod["spec"]["nodeName"])
+        if node is None or not node.api_link.is_set():
+            return
         uid = pod["metadata"]["uid"]
         worker = self.workers.get(uid)
         if is_gone:
@@ -137,9 +149,9 @@ class Kubelet:
                 worker.vanish()
         elif worker:
             worker.updated(pod)
-        elif (node := self.nodes.get(pod["spec"]["nodeName"])) and not node.is_lost:
+        elif not node.is_lost:
             address = node.address if pod["spec"].get("hostNetwork") else self._take_address(node, uid)
-            worker = self.workers[uid] = PodWorker(self.context, pod, address, node.address)
+            worker = self.workers[uid] = PodWorker(self.context, pod, address, node.address, node.api_link)
             self._spawn(self._run_worker(worker))
 
     async def _run_worker(self, worker: PodWorker) -> None:

@@ -40,6 +40,8 @@ class Node:
         self._kubelet_port = kubelet_port
         self._ready_since = now_text()
         self.is_lost = False
+        self.api_link: Final = asyncio.Event()  # Set while the node can reach the API server.
+        self.api_link.set()
 
     async def run(self) -> None:
         """Register the node and renew its Lease until cancelled. Retry after errors."""
@@ -47,6 +49,7 @@ class Node:
         status_due = 0.0
         loop = asyncio.get_running_loop()
         while True:
+            await self.api_link.wait()
             try:
                 if not self.is_lost:
                     if not is_registered:
@@ -69,6 +72,7 @@ class Node:
         """Report Ready again after the node was lost. A deleted Node is registered again."""
         await self._register()
         self.is_lost = False
+        self.api_link.set()
         self._ready_since = now_text()
         await self._renew_lease()
         await self._client.patch(f"/api/v1/nodes/{self.name}/status", self._status(), STRATEGIC_MERGE)

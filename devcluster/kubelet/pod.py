@@ -33,7 +33,10 @@ REFRESH_S: Final = 60.0
 class PodWorker:
     """Runs one Pod and reports its status."""
 
-    def __init__(self, context: Context, pod: Object, pod_ip: str, host_ip: str) -> None:
+    def __init__(
+        self, context: Context, pod: Object, pod_ip: str, host_ip: str, api_link: asyncio.Event
+    ) -> None:
+        self._api_link = api_link
         self.context = context
         self.pod = pod
         self.uid: Final = str(pod["metadata"]["uid"])
@@ -98,6 +101,7 @@ class PodWorker:
                 task.cancel()
             await asyncio.gather(*helpers, return_exceptions=True)
         if not self._is_silent:
+            await self._api_link.wait()
             await self._remove()
         if not self._is_silent or self._is_vanished:
             self.context.remove_pod_directory(self.pod)
@@ -254,6 +258,7 @@ class PodWorker:
     async def _report_changes(self) -> None:
         while True:
             await self._dirty.wait()
+            await self._api_link.wait()
             self._dirty.clear()
             if self._is_silent:
                 return

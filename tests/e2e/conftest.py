@@ -19,6 +19,7 @@ import pytest
 from devcluster.cluster import DevCluster
 from devcluster.deployment import TIMEOUT_S, Deployment, Platform
 from devcluster.faults import Fault
+from devcluster.nodes.cluster import real_platform
 from devcluster.pytest_plugin import GO_TUNING
 from devcluster.pytest_plugin import pytest_configure as pytest_configure
 from devcluster.realnode import Realnode
@@ -91,7 +92,7 @@ def platform(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Platform]:
 
 def _platform(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Platform]:
     if directory := os.environ.get("REDOUBT_REALNODE"):
-        node = Realnode(directory)
+        node = real_platform(directory)
         node.restrict()
         node.offer_volumes(64)  # A released volume is not reused.
         Deployment(node).install_operator()
