@@ -22,7 +22,9 @@ from campaigns.client_matrix.drivers import LANGUAGES
 from campaigns.client_matrix.events import EVENTS, Event
 from campaigns.client_matrix.matrix import ADDRESSES, Matrix, spec_of
 from campaigns.client_matrix.verdict import WAIT_S_MAX, fault
+from campaigns.node_failures.layouts import PLACED
 from devcluster.deployment import Deployment
+from devcluster.nodes.cluster import NodeCluster
 from devcluster.realnode import Realnode
 
 CLUSTERS: Final = ("Cluster", "Cluster+TLS", "Replicated", "Replicated+TLS")
@@ -40,7 +42,8 @@ def main() -> int:
         kubernetes = platform(resources)
         if isinstance(kubernetes, Realnode):
             kubernetes.offer_volumes(VOLUMES)
-        matrix = Matrix(kubernetes, options.libraries, resources)
+        has_nodes = isinstance(kubernetes, NodeCluster)
+        matrix = Matrix(kubernetes, options.libraries, resources, has_timeouts=options.timeouts)
         for name in options.clusters:
             topology, _, tls = name.partition("+")
             if tls and not isinstance(kubernetes, Realnode):
@@ -49,9 +52,12 @@ def main() -> int:
             spec = spec_of(topology, has_tls=bool(tls), addresses=options.addresses)
             if options.without_volumes:
                 del spec["storage"]
-            matrix.add_cluster(spec)
+            matrix.add_cluster(spec | PLACED if has_nodes else spec)
         for name in options.events:
             if name == "hibernation" and options.without_volumes:
+                continue
+            if EVENTS[name].needs_real_nodes and not has_nodes:
+                report.say(f"{name} is omitted, because it needs `python -m devcluster.nodes run`")
                 continue
             began = time.monotonic()
             if outcomes := matrix.run(EVENTS[name]):
@@ -69,6 +75,9 @@ def _parser() -> argparse.ArgumentParser:
         "--addresses", choices=ADDRESSES, default="services", help="what clients are redirected to"
     )
     parser.add_argument("--without-volumes", action="store_true", help="keep the data in memory only")
+    parser.add_argument(
+        "--timeouts", action="store_true", help="set the recommended timeouts for a lost node"
+    )
     for name, choices in (("events", EVENTS), ("clusters", CLUSTERS), ("libraries", LANGUAGES)):
         parser.add_argument(
             f"--{name}", nargs="+", choices=choices, default=list(choices), help="default: all"

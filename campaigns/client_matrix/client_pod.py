@@ -12,7 +12,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
-from devcluster.realnode import Realnode
+from devcluster.realnode import Realnode, with_resolver
 from redoubt_operator.resource.spec import DEFAULT_IMAGE
 
 NAME: Final = "matrix-clients"
@@ -45,8 +45,6 @@ def client_pod(node: Realnode, directory: Path) -> Iterator[list[str]]:
         resolver = directory / "resolv.conf"
         resolver.write_text(node.kubectl("exec", NAME, "--", "cat", "/etc/resolv.conf"))
         network = ["nsenter", "--net", f"--target={node.faults.process_id(NAME)}"]
-        # The mount is private to the program.
-        script = 'mount --bind "$0" /etc/resolv.conf && exec "$@"'
-        yield [*network, "unshare", "--mount", "sh", "-c", script, str(resolver)]
+        yield [*network, *with_resolver(resolver)]
     finally:
         node.kubectl("delete", "pod", NAME)

@@ -7,6 +7,7 @@ A program reads one request per line, and runs the requests of different clients
     CLIENT close
 
 The program answers each request with `reply CLIENT MILLISECONDS [ERROR]`. Other lines are logs.
+If CLIENT_TIMEOUTS is set, the libraries that would wait for TCP get the timeouts of docs/how-to/connect.md.
 """
 
 from __future__ import annotations
@@ -44,6 +45,10 @@ JAVA_PROJECT: Final = """\
     </dependency>
     <dependency>
       <groupId>io.lettuce</groupId><artifactId>lettuce-core</artifactId><version>7.9.0.RELEASE</version>
+    </dependency>
+    <dependency>
+      <groupId>io.netty</groupId><artifactId>netty-transport-native-epoll</artifactId>
+      <version>4.2.17.Final</version><classifier>linux-x86_64</classifier>
     </dependency>
   </dependencies>
 </project>

@@ -7,11 +7,13 @@ from __future__ import annotations
 
 import json
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
 from functools import partial
 from typing import Any, Final
 
+from campaigns.client_matrix.power_cut import cut_power, masters_on_one_node
 from devcluster.deployment import KIND, TIMEOUT_S, Deployment
 
 
@@ -23,6 +25,9 @@ class Event:
     happen: Callable[[Deployment], None]
     is_outage: bool = False
     needs_shards: bool = False
+    needs_real_nodes: bool = False
+    # Prepares all clusters before the clients connect, and repairs them after the clients' last write.
+    setting: Callable[[Sequence[Deployment]], AbstractContextManager[object]] = nullcontext
 
 
 def settle(deployment: Deployment) -> None:
@@ -103,6 +108,8 @@ def _patch(deployment: Deployment, **spec: Any) -> None:
 EVENTS: Final = {
     one.name: one
     for one in (
+        # First, because later events move members off the node that loses power.
+        Event("power-cut", cut_power, is_outage=True, needs_real_nodes=True, setting=masters_on_one_node),
         Event("rolling-update", partial(_update, surge=False)),
         Event("surge-update", partial(_update, surge=True)),
         Event("deleted-pod", _delete_master),

@@ -19,6 +19,7 @@ from campaigns.client_matrix.client_pod import client_pod
 from campaigns.client_matrix.drivers import LANGUAGES, Driver
 from campaigns.client_matrix.events import Event, settle
 from devcluster.deployment import THREE_SHARDS, Deployment, Platform
+from devcluster.nodes.cluster import NodeCluster
 from devcluster.realnode import Realnode
 
 ADDRESSES: Final[dict[str, dict[str, Any]]] = {
@@ -41,15 +42,26 @@ def spec_of(topology: str, *, has_tls: bool = False, addresses: str = "services"
 class Matrix:
     """The clusters and their clients. `resources` ends them."""
 
-    def __init__(self, platform: Platform, libraries: Iterable[str], resources: ExitStack) -> None:
+    def __init__(
+        self,
+        platform: Platform,
+        libraries: Iterable[str],
+        resources: ExitStack,
+        *,
+        has_timeouts: bool = False,
+    ) -> None:
+        """With `has_timeouts`, the clients get the options that connect.md recommends for a lost node."""
         self._platform = platform
         self._resources = resources
         self._directory = Path(resources.enter_context(tempfile.TemporaryDirectory()))
         self._libraries = tuple(libraries)
         self.clusters: dict[Deployment, list[Application]] = {}
         prefix = []
-        if isinstance(platform, Realnode):
+        # With several nodes, this process already has Services and DNS, and is on no node that can fail.
+        if isinstance(platform, Realnode) and not isinstance(platform, NodeCluster):
             prefix = resources.enter_context(client_pod(platform, self._directory))
+        if has_timeouts:
+            prefix += ["env", "CLIENT_TIMEOUTS=1"]
         self._drivers = {
             language: resources.enter_context(closing(Driver(language, prefix, self._directory / language)))
             for language in {LANGUAGES[one] for one in self._libraries}
@@ -84,12 +96,14 @@ class Matrix:
             for deployment, clients in self.clusters.items()
             if clients[0].cell.topology == "Cluster" or not event.needs_shards
         }
-        with ThreadPoolExecutor(CONNECTS_AT_ONCE) as pool:
-            list(pool.map(Application.start, [one for clients in clusters.values() for one in clients]))
-        with ThreadPoolExecutor(len(self.clusters)) as pool:
-            runs = [
-                pool.submit(_run_on, deployment, clients, event) for deployment, clients in clusters.items()
-            ]
+        with event.setting(list(clusters)):
+            with ThreadPoolExecutor(CONNECTS_AT_ONCE) as pool:
+                list(pool.map(Application.start, [one for clients in clusters.values() for one in clients]))
+            with ThreadPoolExecutor(len(self.clusters)) as pool:
+                runs = [
+                    pool.submit(_run_on, deployment, clients, event)
+                    for deployment, clients in clusters.items()
+                ]
         return [outcome for one in runs for outcome in one.result()]
 
     def _host_of(self, deployment: Deployment) -> str:

@@ -1,6 +1,7 @@
 // Jedis and Lettuce with default options. ../drivers.py describes the requests.
 import io.lettuce.core.ClientOptions;
 import io.lettuce.core.RedisURI;
+import io.lettuce.core.SocketOptions;
 import io.lettuce.core.SslOptions;
 import io.lettuce.core.cluster.ClusterClientOptions;
 import java.io.BufferedReader;
@@ -9,6 +10,7 @@ import java.io.FileInputStream;
 import java.io.InputStreamReader;
 import java.security.KeyStore;
 import java.security.cert.CertificateFactory;
+import java.time.Duration;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
@@ -69,13 +71,18 @@ public class JavaClients {
     static Client lettuce(boolean isCluster, String host, String password, File ca) {
         var uri = RedisURI.builder().withHost(host).withPassword(password.toCharArray()).withSsl(ca != null).build();
         var trust = ca == null ? SslOptions.create() : SslOptions.builder().trustManager(ca).build();
+        var socket = SocketOptions.builder();
+        if (System.getenv("CLIENT_TIMEOUTS") != null) {
+            var timeout = SocketOptions.TcpUserTimeoutOptions.builder().enable().tcpUserTimeout(Duration.ofSeconds(5));
+            socket.tcpUserTimeout(timeout.build()).connectTimeout(Duration.ofSeconds(2));
+        }
         if (isCluster) {
             var client = io.lettuce.core.cluster.RedisClusterClient.create(uri);
-            client.setOptions(ClusterClientOptions.builder().sslOptions(trust).build());
+            client.setOptions(ClusterClientOptions.builder().sslOptions(trust).socketOptions(socket.build()).build());
             return new Client(client.connect().sync()::set, client::shutdown);
         }
         var client = io.lettuce.core.RedisClient.create(uri);
-        client.setOptions(ClientOptions.builder().sslOptions(trust).build());
+        client.setOptions(ClientOptions.builder().sslOptions(trust).socketOptions(socket.build()).build());
         return new Client(client.connect().sync()::set, client::shutdown);
     }
 

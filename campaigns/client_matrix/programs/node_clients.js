@@ -8,15 +8,18 @@ const port = 6379;
 const clients = new Map();
 // Both libraries report each lost connection as an event, and their manuals require a listener.
 const ignore = () => {};
+const hasTimeouts = Boolean(process.env.CLIENT_TIMEOUTS);
 
 function create(library, topology, host, password, caFile) {
   const tls = caFile && { ca: fs.readFileSync(caFile) };
   if (library === "ioredis") {
+    const timeouts = hasTimeouts && { socketTimeout: 5000, connectTimeout: 2000 };
     return topology === "Cluster"
-      ? new Redis.Cluster([{ host, port }], { redisOptions: { password, tls } })
-      : new Redis({ host, password, tls });
+      ? new Redis.Cluster([{ host, port }], { redisOptions: { password, tls, ...timeouts } })
+      : new Redis({ host, password, tls, ...timeouts });
   }
   const socket = tls ? { tls: true, ...tls } : {};
+  if (hasTimeouts) Object.assign(socket, { socketTimeout: 5000, reconnectStrategy: () => 200 });
   return topology === "Cluster"
     ? createCluster({ rootNodes: [{ socket: { host, port } }], defaults: { password, socket } })
     : createClient({ password, socket: { host, ...socket } });
