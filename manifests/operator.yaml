@@ -1,5 +1,5 @@
 # Two replicas with leader election. The standby takes over when the leader releases the Lease redoubt-operator,
-# or does not renew the Lease for 8 seconds.
+# or does not renew the Lease for 5 to 15 seconds.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -41,6 +41,25 @@ spec:
                   matchLabels:
                     app.kubernetes.io/name: redoubt-operator
                     app.kubernetes.io/instance: redoubt-operator
+      # Unlike required anti-affinity, this also allows a single node, and a rolling update on two nodes.
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: DoNotSchedule
+          nodeTaintsPolicy: Honor
+          matchLabelKeys: [pod-template-hash]
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: redoubt-operator
+              app.kubernetes.io/instance: redoubt-operator
+        - maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: ScheduleAnyway
+          matchLabelKeys: [pod-template-hash]
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: redoubt-operator
+              app.kubernetes.io/instance: redoubt-operator
       containers:
         - name: operator
           image: redoubt-operator:0.1.0

@@ -115,6 +115,7 @@ securityContext:
 affinity: null
 nodeSelector: {}
 tolerations: []
+# If empty while affinity is null, the Pods must use different nodes if several exist, and prefer different zones.
 topologySpreadConstraints: []
 priorityClassName: ""
 terminationGracePeriodSeconds: 10

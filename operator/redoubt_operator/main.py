@@ -40,6 +40,7 @@ from redoubt_operator.kube.client import Kube, connect
 from redoubt_operator.kube.errors import ApiError
 from redoubt_operator.kube.resources import CLUSTERS, NODES
 from redoubt_operator.model.names import Key
+from redoubt_operator.observe.heartbeats import Heartbeats
 from redoubt_operator.observe.observer import Observer
 from redoubt_operator.observe.promotion import wait_for_promotion
 from redoubt_operator.observe.scrapes import Monitor
@@ -229,11 +230,13 @@ class Leadership:
         """Run until `stop` is set. The Lease is released before any component stops."""
         stopped = asyncio.Event()
         ready = asyncio.Event()
+        heartbeats = Heartbeats(self._pool, self._reconciler.masters, self._master_changed)
         # Create these tasks before kopf starts, or kopf would cancel them on exit.
         self._queue.start()
         tasks = [
             asyncio.create_task(self._election.keep(_exit_on_lost_lease), name="lease"),
             asyncio.create_task(self._monitor.run(), name="monitor"),
+            asyncio.create_task(heartbeats.run(), name="heartbeats"),
             asyncio.create_task(self._console_state.run(self._monitor.pod_samples), name="console"),
             asyncio.create_task(self._secret_watch.run(), name="secrets"),
             asyncio.create_task(self._resync(), name="resync"),
@@ -305,6 +308,10 @@ class Leadership:
         if requeue_after_s is None or requeue_after_s < RESYNC_S:
             return requeue_after_s
         return RESYNC_S * random.uniform(1 - RESYNC_JITTER, 1)
+
+    def _master_changed(self, pod_uid: str) -> None:
+        if (key := self._reconciler.cluster_of(pod_uid)) is not None:
+            self._queue.add(key, is_fast=True)
 
     def _connection_closed(self, pod_uid: str) -> None:
         key = self._reconciler.connection_closed(pod_uid)

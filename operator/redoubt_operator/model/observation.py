@@ -272,6 +272,7 @@ class HostNode:
     is_out_of_service: bool = False  # taint node.kubernetes.io/out-of-service
     external_ip: str = ""
     zone: str = ""
+    is_given_up: bool = False  # Kubernetes evicts the Pods of this unready node when their tolerations end.
 
 
 # --- Servers ----------------------------------------------------------------------------------------------

@@ -66,6 +66,7 @@ from redoubt_operator.resource.spec import SHARDS_MAX
 from redoubt_operator.resource.topology import Topology
 
 # Cluster Autoscaler and Karpenter set these taints before they drain a node.
+UNREADY_TAINTS: Final = frozenset({"node.kubernetes.io/unreachable", "node.kubernetes.io/not-ready"})
 SCALE_DOWN_TAINTS: Final = frozenset({"ToBeDeletedByClusterAutoscaler", "karpenter.sh/disrupted"})
 DIGITS_MAX: Final = 6  # The operator writes no longer number into a label or an annotation.
 USER_PASSWORDS_MAX: Final = 100  # A Secret with more values is probably not a password Secret.
@@ -348,11 +349,13 @@ def host_node(manifest: Manifest, zone_label: str = DEFAULT_ZONE_LABEL) -> HostN
     metadata, spec, status = manifest["metadata"], manifest.get("spec") or {}, manifest.get("status") or {}
     conditions = {condition["type"]: condition for condition in status.get("conditions") or []}
     taints = {taint.get("key") for taint in spec.get("taints") or []}
+    evicting = {taint.get("key") for taint in spec.get("taints") or [] if taint.get("effect") == "NoExecute"}
     return HostNode(
         name=metadata["name"],
         is_ready=conditions.get("Ready", {}).get("status") == "True",
         is_cordoned=bool(spec.get("unschedulable")) or not taints.isdisjoint(SCALE_DOWN_TAINTS),
         is_out_of_service=TAINT_OUT_OF_SERVICE in taints,
+        is_given_up=not evicting.isdisjoint(UNREADY_TAINTS),
         zone=(metadata.get("labels") or {}).get(zone_label, ""),
         external_ip=next(
             (one["address"] for one in status.get("addresses") or () if one["type"] == "ExternalIP"), ""

@@ -2,8 +2,8 @@
 
 The leader renews the Lease periodically. A standby may take the Lease after it has observed the same record
 for the whole lease duration, on its own monotonic clock. The timestamps in the record are never compared, so
-clock jumps have no effect. A leader steps down at the renew deadline after it sent its last successful
-renewal, which is before a standby may take over.
+clock jumps have no effect. A leader stops acting before a standby may take over (lease_term.py), and exits
+at the renew deadline after it sent its last successful renewal.
 
 Every new leader increments `leaseTransitions`. Role assignments carry that number, and a server that has seen
 a higher number refuses them. A leader that was frozen and resumes late therefore cannot do harm.
@@ -26,11 +26,14 @@ from redoubt_operator.kube.errors import ApiError
 from redoubt_operator.kube.resources import LEASES, Json
 from redoubt_operator.model.names import LEASE_NAME
 from redoubt_operator.model.timestamps import rfc3339_micro
+from redoubt_operator.runtime.lease_term import LeaseTerm
 from redoubt_operator.runtime.settings import LeaseTimes
 
 log = logging.getLogger(__name__)
 
 DEFAULT_TIMES: Final = LeaseTimes()
+# A standby counts from the time at which it sees a renewal, so the interval of its reads delays a takeover.
+READS_PER_RENEWAL: Final = 2
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,7 +109,7 @@ class Election:
         self._candidate = Candidate(identity, times.duration_s)
         self._times = times
         self._record = Record()
-        self._renewed_at_s = float("-inf")
+        self._term = LeaseTerm(times)
         self._answered_at_s = float("-inf")
         self._is_held = False
         # Serializes requests, so that a renewal in flight cannot overtake a release.
@@ -114,8 +117,8 @@ class Election:
 
     @property
     def is_leader(self) -> bool:
-        """Whether this process holds the Lease and has renewed it within the deadline."""
-        return self._is_held and time.monotonic() < self._renewed_at_s + self._times.renew_deadline_s
+        """Whether this process holds the Lease and has renewed it recently enough to act."""
+        return self._is_held and time.monotonic() < self._term.ends_at_s
 
     @property
     def holder(self) -> str:
@@ -135,12 +138,12 @@ class Election:
     @property
     def renewed_at_s(self) -> float:
         """When the last successful renewal was sent, on the monotonic clock."""
-        return self._renewed_at_s
+        return self._term.renewed_at_s
 
     async def acquire(self) -> None:
         """Wait until this process holds the Lease."""
         while not await self._try_once():
-            await asyncio.sleep(self._times.retry_s)
+            await asyncio.sleep(self._times.retry_s / READS_PER_RENEWAL)
         log.info("Acquired the leader Lease", extra={"lease_transitions": self.transitions})
 
     async def keep(self, lost: Callable[[str], None]) -> None:
@@ -156,7 +159,7 @@ class Election:
             if self._is_held and not renewed and self._record.holder != self._candidate.identity:
                 lost(f"the Lease is held by {self._record.holder or 'no operator'}")
                 return
-            if self._is_held and not self.is_leader:
+            if self._is_held and time.monotonic() >= self._term.renewed_at_s + self._times.renew_deadline_s:
                 lost(f"the Lease could not be renewed for {self._times.renew_deadline_s:g} s")
                 return
 
@@ -201,15 +204,16 @@ class Election:
                 wanted = self._candidate.acquired(self._record, now)
             case Step.RENEW:
                 wanted = self._candidate.renewed(self._record, now)
+        duration_s = self._term.propose(begun_s)
         try:
-            await self._write(wanted)
+            await self._write(replace(wanted, duration_s=duration_s))
         except ApiError as error:
             if not error.is_conflict and not error.is_not_found:
                 raise
             # Another operator wrote the Lease, or an earlier request succeeded without a response.
             self._record = await self._read()
             return False
-        self._renewed_at_s = begun_s
+        self._term.confirm(duration_s, begun_s, time.monotonic())
         self._is_held = True
         return True
 

@@ -121,11 +121,11 @@ def _parser(environment: Mapping[str, str]) -> argparse.ArgumentParser:
     levels = ("debug", "info", "warning", "error")
     option("--log-level", "REDOUBT_LOG_LEVEL", defaults.log_level, "Minimum level to log.", choices=levels)
     lease, seconds = defaults.lease, partial(option, type=float, metavar="SECONDS")
-    text = "Time after the leader's last renewal at which a standby takes over."
+    text = "Longest time from the last renewal to a takeover. A third applies while renewals are fast."
     seconds("--lease-duration", "REDOUBT_LEASE_DURATION", lease.duration_s, text, type=int)
     text = "Time after its last renewal at which the leader exits."
     seconds("--lease-renew-deadline", "REDOUBT_LEASE_RENEW_DEADLINE", lease.renew_deadline_s, text)
-    text = "Interval at which the leader renews the Lease and a standby reads it."
+    text = "Interval at which the leader renews the Lease. A standby reads it twice as often."
     seconds("--lease-retry-period", "REDOUBT_LEASE_RETRY_PERIOD", lease.retry_s, text)
     text = "Maximum number of concurrent reconciles. Default: %(default)s."
     parser.add_argument("--workers", type=int, default=defaults.workers, metavar="N", help=text)

@@ -99,9 +99,9 @@ def zone_of(view: ClusterView, server: Server) -> str:
 
 
 def is_on_cordoned_node(view: ClusterView, server: Server) -> bool:
-    """Return whether a server's node is cordoned, which means that an eviction is likely."""
+    """Return whether a server's node is cordoned, or given up while the server runs. Eviction is next."""
     host = view.host(server)
-    return host is not None and host.is_cordoned
+    return host is not None and (host.is_cordoned or (host.is_given_up and server.status is not None))
 
 
 def switch_over(

@@ -18,11 +18,12 @@ from redoubt_operator.model.actions import ApplyObject
 from redoubt_operator.model.observation import Unknown
 from redoubt_operator.plan.core.draft import Draft
 from redoubt_operator.plan.core.messages import named
-from redoubt_operator.plan.core.view import ClusterView
+from redoubt_operator.plan.core.view import ClusterView, Server
 from redoubt_operator.plan.network.address_holders import is_address
 from redoubt_operator.plan.network.external_access import is_external
 from redoubt_operator.resource.directives import advertises_hostnames
 from redoubt_operator.resource.spec import ClusterSpec
+from redoubt_operator.resource.topology import Topology
 
 PROPAGATION_S: Final = 5.0  # Kubernetes writes the slices within this time, unless it is overloaded.
 SOON_S: Final = 0.1  # Poll interval within that time. An update usually takes tens of milliseconds.
@@ -41,7 +42,9 @@ def missing_endpoints(spec: ClusterSpec, view: ClusterView, draft: Draft) -> str
     own = {one["metadata"]["name"] for one in seen.services}
     if missing := sorted(_services_being_applied(draft, view) - own):
         return f"Service {missing[0]} is being created."
-    ready = {one.pod.uid: one.pod.name for one in view.servers if one.pod.is_ready and one.is_staying}
+    ready = {
+        one.pod.uid: one.pod.name for one in view.servers if counts_as_ready(view, one) and one.is_staying
+    }
     for_members = names.headless_service_name(seen.meta.name)
     for service in seen.services:
         name, selector = service["metadata"]["name"], service["spec"].get("selector") or {}
@@ -51,7 +54,15 @@ def missing_endpoints(spec: ClusterSpec, view: ClusterView, draft: Draft) -> str
         if ready.keys().isdisjoint(listed):
             return f"The EndpointSlices of Service {name} list no ready Pod yet."
         master = view.shards[0].master
-        if names.LABEL_SERIAL in selector and master is not None and master.pod.uid not in listed:
+        is_for_master = (
+            name != names.client_service_name(seen.meta.name) or spec.topology is Topology.REPLICATED
+        )
+        if (
+            is_for_master
+            and names.LABEL_SERIAL in selector
+            and master is not None
+            and master.pod.uid not in listed
+        ):
             return f"The EndpointSlices of Service {name} do not list master {master.pod.name} yet."
     masters = [shard.master.pod.name for shard in view.shards if shard.master and not shard.is_empty]
     if awaiting := [name for name in masters if name in draft.awaiting_address]:
@@ -61,6 +72,12 @@ def missing_endpoints(spec: ClusterSpec, view: ClusterView, draft: Draft) -> str
     if for_members in own and unnamed and advertises_hostnames(spec):
         return f"The EndpointSlices of Service {for_members} do not list {named('Pod', unnamed)} yet."
     return ""
+
+
+def counts_as_ready(view: ClusterView, server: Server) -> bool:
+    """Return whether a Pod is ready, or is a master that serves although its kubelet cannot report."""
+    host = view.host(server)
+    return server.pod.is_ready or (server.is_serving_master and host is not None and not host.is_ready)
 
 
 def endpoints_requeue_s(view: ClusterView, now_s: float) -> float:

@@ -9,7 +9,7 @@
 A Service selects the master by the labels of one Pod, not by role. A change of master is then one write, and
 the Service never selects two Pods or none. Nodes follow a Service about 0.1 s late, so the operator writes
 the selector together with a switchover or an uncontested election. If that action fails, the next reconcile
-reverts the selector.
+reverts the selector. routing.py corrects the Services where Pod readiness is wrong.
 
 Source: Kubernetes documentation, "Service".
 """
@@ -26,6 +26,7 @@ from redoubt_operator.plan.manifests.objects import contains, owned_object
 from redoubt_operator.plan.network.address_holders import Address
 from redoubt_operator.plan.network.external_access import delete_unused_services, external_services
 from redoubt_operator.plan.network.gateway import reconcile_tls_routes
+from redoubt_operator.plan.network.routing import Routing
 from redoubt_operator.plan.network.service_settings import with_service_settings
 from redoubt_operator.plan.network.stable_addresses import address_services
 from redoubt_operator.plan.owned.apply import apply_missing
@@ -51,8 +52,14 @@ def reconcile_services(
     external = external_services(spec, view, primary, found)
     removed = delete_unused_services(view, external, draft)
     staying = [one for one in external if one["metadata"]["name"] not in removed]
+    routing = Routing(view, _next_master(view, draft))
+
+    def completed(service: Manifest) -> Manifest:
+        existing = found.get(service["metadata"]["name"])
+        return with_service_settings(routing.corrected(service, existing), spec, existing)
+
     wanted = tuple(
-        with_service_settings(one, spec, found.get(one["metadata"]["name"]))
+        completed(one)
         for one in (
             *services(spec, view.seen.meta, primary, found),
             *staying,

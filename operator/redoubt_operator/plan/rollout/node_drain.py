@@ -1,9 +1,13 @@
-"""Move masters off cordoned nodes before their Pods are evicted.
+"""Move masters off cordoned and unready nodes before their Pods are evicted.
 
 A drain cordons a node and then evicts its Pods. An evicted master would switch over at SIGTERM, but an
 earlier switchover costs the same and has more time. A master without replicas first gets a temporary replica
 (members/member_count.py). After the switchover, the old Pod is removed as surplus.
 A replica that builds search indexes takes over only after `INDEX_WAIT_S`.
+
+Kubernetes also evicts the Pods of a node that has been unready for five minutes. Such a master may still be
+serving, but its kubelet would deliver no SIGTERM. The master moves as soon as the node has the NoExecute
+taint, which Kubernetes withholds while all nodes are unready.
 
 If the operator cannot read Nodes, only the switchover at SIGTERM remains, and `status.notes` says so.
 """
@@ -28,6 +32,8 @@ def move_masters_off_cordoned_nodes(view: ClusterView, draft: Draft) -> None:
         draft.requeue(WAITING_S)
         if draft.is_busy(shard.index) or view.is_moving(shard.index):
             continue
+        host = view.host(master)
+        state = "cordoned" if host is not None and host.is_cordoned else "unready"
         elsewhere = [one for one in current_replicas(shard) if not is_on_cordoned_node(view, one)]
         candidates = [one for one in elsewhere if not one.delays_drains]
         candidate = best_candidate(view, (one for one in candidates if is_known_to_masters(view, one)))
@@ -36,16 +42,16 @@ def move_masters_off_cordoned_nodes(view: ClusterView, draft: Draft) -> None:
         if candidate is not None:
             because = (
                 f"Switching over from Pod {master.pod.name} to Pod {candidate.pod.name} because node "
-                f"{master.pod.node} is cordoned."
+                f"{master.pod.node} is {state}."
             )
             switch_over(shard, candidate, because, draft, is_leaving=True)
             continue
-        draft.block(_drain_waits(master, elsewhere))
+        draft.block(_drain_waits(master, state, elsewhere))
 
 
-def _drain_waits(master: Server, building: list[Server]) -> Blocker:
+def _drain_waits(master: Server, state: str, building: list[Server]) -> Blocker:
     evidence = (
-        f"Pod {master.pod.name}, the master of shard {master.shard}, is on cordoned node {master.pod.node}."
+        f"Pod {master.pod.name}, the master of shard {master.shard}, is on {state} node {master.pod.node}."
     )
     if building:
         evidence += f" Pod {building[0].pod.name} is still building its search indexes."

@@ -40,7 +40,7 @@ from redoubt_operator.plan.core.view import ClusterView
 from redoubt_operator.plan.durability.report import durability_healthy
 from redoubt_operator.plan.failover.unwritable_master import masters_writable
 from redoubt_operator.plan.members.member_count import is_outdated, members_wanted
-from redoubt_operator.plan.network.endpoints import endpoints_requeue_s, missing_endpoints
+from redoubt_operator.plan.network.endpoints import counts_as_ready, endpoints_requeue_s, missing_endpoints
 from redoubt_operator.plan.rollout.maintenance import deferred_work
 from redoubt_operator.plan.sites.group import is_standby
 from redoubt_operator.plan.sites.report import site_readiness
@@ -255,7 +255,7 @@ def _all_agree(view: ClusterView) -> Condition:
 
 def _reachable(spec: ClusterSpec, view: ClusterView, draft: Draft) -> Condition:
     """Check that the Services have endpoints. Endpoints follow Pod readiness after a short delay."""
-    if not any(one.pod.is_ready for one in view.servers):
+    if not any(counts_as_ready(view, one) for one in view.servers):
         return Ready.PODS_NOT_READY("No Pod is ready yet, so the Service has no endpoints.")
     if message := missing_endpoints(spec, view, draft):
         return Ready.ENDPOINTS_NOT_READY(message)
