@@ -156,3 +156,22 @@ class BufferUse:
         self.limited_bytes = 0  # the part that maxmemory-clients applies to
         self.over_soft_limit_since_ms = 0  # 0 while the output buffer is within its soft limit
         self.is_eviction_exempt = False  # CLIENT NO-EVICT
+
+
+class WaitingInput:
+    """The buffered input of a waiting session, and what is known about its end."""
+
+    def __init__(self) -> None:
+        self.backlog: InputBacklog | None = None  # follows the input in the parser
+        self.ended_ms = 0  # when the client hung up, or when a command last ran after that; 0 until then
+        self.has_all_input = False  # nothing is left in the socket either
+        self.has_left_postponed = False  # the client hung up while a command was postponed
+        # The client's total input when it fell silent, and when that silence had lasted. See `holds.py`.
+        self.silent_at_bytes = -1
+        self.silent_since_ms = 0
+        self.awaiting_at_bytes = -1
+        self.output_bytes_at_yield = 0
+        self.is_dropped = False
+
+    def backlog_bytes(self) -> int:
+        return 0 if self.backlog is None else self.backlog.size_bytes

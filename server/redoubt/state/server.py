@@ -28,7 +28,7 @@ from redoubt.hooks.sites import SitesHook
 from redoubt.hooks.synchronous import AWAITS_WRITES
 from redoubt.interfaces import LANE_CLIENT, LANES, Close, Effect, Link, LinkOwner
 from redoubt.resp.replies import NO_REPLY, NULL_ARRAY, Reply
-from redoubt.state.clients import BufferUse, ClusterMode, InputBacklog, Introduction
+from redoubt.state.clients import BufferUse, ClusterMode, Introduction, WaitingInput
 from redoubt.state.key_readers import KeyReaders
 from redoubt.state.scheduler import BackgroundJob, Scheduler
 from redoubt.state.wait_reasons import PAUSE, STOPPING, UNANSWERED
@@ -386,26 +386,14 @@ class Session(Link):
         self.state.mark_dirty(self)
 
 
-class Wait:
+class Wait(WaitingInput):
     """The commands of a waiting session. Only `redoubt.clients.holds` changes these attributes."""
 
     def __init__(self) -> None:
+        super().__init__()
         self.postponed: list[bytes] | None = None
         self.waiter: Waiter | None = None
         self.reason = PAUSE  # of the postponed or blocked command, if there is one
-        self.backlog: InputBacklog | None = None  # follows the input in the parser
-        self.ended_ms = 0  # when the client hung up, or when a command last ran after that; 0 until then
-        self.has_all_input = False  # nothing is left in the socket either
-        self.has_left_postponed = False  # the client hung up while a command was postponed
-        # The client's total input when it fell silent, and when that silence had lasted. See `holds.py`.
-        self.silent_at_bytes = -1
-        self.silent_since_ms = 0
-        self.awaiting_at_bytes = -1
-        self.output_bytes_at_yield = 0
-        self.is_dropped = False
-
-    def backlog_bytes(self) -> int:
-        return 0 if self.backlog is None else self.backlog.size_bytes
 
 
 # Tables of sessions. Each `dict[int, Session]` maps session IDs to sessions in order of arrival. The node
