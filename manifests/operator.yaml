@@ -20,6 +20,7 @@ spec:
         app.kubernetes.io/name: redoubt-operator
         app.kubernetes.io/instance: redoubt-operator
       annotations:
+        cluster-autoscaler.kubernetes.io/safe-to-evict: "true"
         prometheus.io/scrape: "true"
         prometheus.io/port: "8080"
     spec:

@@ -43,7 +43,7 @@ ALERTS: Final = {
     Trouble.MISSING_REPLICA: ("RedoubtReplicaMissing",),
 }
 BAD_IF_TRUE: Final = frozenset({"Stalled", "DataLost", "Evicting", "CertificateExpires"})
-NEUTRAL: Final = frozenset({"Reconciling", "Paused", "Hibernated", "CopiesKept"})
+NEUTRAL: Final = frozenset({"Reconciling", "Paused", "Hibernated", "CopiesKept", "FaultTolerant"})
 """Conditions that say nothing about health. Every other condition must be true when all is well."""
 HOLD_S: Final = {
     "DataLost": math.inf,

@@ -264,7 +264,7 @@ class Leadership:
 
     async def _watch(self, ready: asyncio.Event, stopped: asyncio.Event) -> None:
         watch_nodes = self._settings.watch_nodes
-        waker = watches.Waker(self._queue, self._reconciler.clusters_on_node)
+        waker = watches.Waker(self._queue, self._reconciler.clusters_on_node, self._reconciler.node_pool)
         is_clusterwide = not self._settings.watch_namespaces
         await kopf.operator(
             registry=watches.registry(waker, self._kube, watch_nodes=watch_nodes),

@@ -163,6 +163,15 @@ CASES = {
     "writes succeed": Case("RedoubtWritesRefused", {condition("Writable", "Accepting"): "1x9"}, 2, False),
     "no master answers": Case("RedoubtWritesRefused", {condition("Writable", "NoMaster"): "0x9"}, 2, False),
     "a volume is kept": Case("RedoubtCopiesKept", {condition("CopiesKept", "Unresolved"): "1x70"}, 61, True),
+    "a shard stays on one node": Case(
+        "RedoubtMembersNotSpread", {condition("FaultTolerant", "SharedNode"): "0x130"}, 121, True
+    ),
+    "a node is drained for an hour": Case(
+        "RedoubtMembersNotSpread", {condition("FaultTolerant", "SharedNode"): "0x130"}, 60, False
+    ),
+    "there is only one node": Case(
+        "RedoubtMembersNotSpread", {condition("FaultTolerant", "SingleNode"): "0x130"}, 121, False
+    ),
     "no copy is kept": Case("RedoubtCopiesKept", {condition("CopiesKept", "NoneKept"): "0x70"}, 61, False),
     "a standby is too small": Case(
         "RedoubtSiteSwitchoverWouldFail", {condition("SwitchoverReady", "TooLittleMemory"): "0x20"}, 16, True

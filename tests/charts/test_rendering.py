@@ -206,7 +206,10 @@ def test_every_value_reaches_the_operators_pods(render: Render) -> None:
     [container] = pod["containers"]
     assert deployment["replicas"] == 3
     assert template["metadata"]["labels"].items() >= {"team": "data", "tier": "system"}.items()
-    assert template["metadata"]["annotations"] == {"a": "b"}
+    assert template["metadata"]["annotations"] == {
+        "a": "b",
+        "cluster-autoscaler.kubernetes.io/safe-to-evict": "true",
+    }
     assert container["image"] == f"r.example.com/x/op@{DIGEST}"
     assert container["imagePullPolicy"] == "Always"
     assert container["resources"]["limits"] == {"memory": "1Gi"}

@@ -15,7 +15,7 @@ from devcluster.deployment import Deployment, Platform
 from devcluster.faults import Fault
 from devcluster.workloads.dataset import Dataset
 from testbed.clients import Clients, running_clients
-from tests.e2e.conftest import RESOURCES, WRITE_PAUSE_S
+from tests.e2e.conftest import RESOURCES, WRITE_PAUSE_S, create, wait_for_writes
 
 pytestmark = pytest.mark.cluster
 
@@ -107,3 +107,28 @@ def test_lesson_20_two_of_four_nodes_are_drained_at_once(
         assert all(one.deployment.condition("DataLost") == "False" for one in clusters)
     finally:
         platform.kubectl("uncordon", *nodes)
+
+
+@pytest.mark.proof
+def test_a_pair_on_one_node_is_spread_when_other_nodes_return(
+    platform: Platform, deployment: Deployment
+) -> None:
+    _, *others = (one["metadata"]["name"] for one in platform.read("/api/v1/nodes")["items"])
+    platform.kubectl("cordon", *others)
+    try:
+        create(deployment, shards=1, storage={"size": "64Mi"})
+        assert "would lose shard 0" in deployment.condition_and_message("FaultTolerant")[1]
+        assert deployment.condition("FaultTolerant") == "False"
+    finally:
+        platform.kubectl("uncordon", *others)
+
+    def is_spread() -> bool:
+        nodes = [pod["spec"].get("nodeName") for pod in deployment.pods()]
+        claims = platform.kubectl("get", "pvc", "-l", f"redoubt.dev/cluster={deployment.name}", "-o", "name")
+        return len(nodes) == len(set(nodes)) == len(claims.split()) == 2
+
+    with deployment.writer(0) as writer:
+        deployment.wait_until(lambda: deployment.condition("FaultTolerant") == "True", 600, "a member moves")
+        deployment.wait_until(is_spread, 300, "the replaced member and its volume are gone")
+        wait_for_writes(deployment, writer)
+    assert deployment.missing_keys(writer) == []

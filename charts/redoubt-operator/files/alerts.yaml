@@ -86,6 +86,14 @@
   annotations:
     summary: Cluster {{ $labels.namespace }}/{{ $labels.cluster }} keeps a copy that may have lost writes ({{ $labels.reason }})
     description: status.keptCopies of the RedoubtCluster names each volume and file. Recover what you need, then delete the copy.
+- alert: RedoubtMembersNotSpread
+  expr: max by (namespace, cluster) (redoubt_operator_condition{type="FaultTolerant", reason=~"SharedNode|SharedZone"}) == 0
+  for: 2h
+  labels:
+    severity: warning
+  annotations:
+    summary: Cluster {{ $labels.namespace }}/{{ $labels.cluster }} would lose a shard with one node or zone
+    description: The FaultTolerant condition names the node or zone. Make room on another node, and the operator moves a replica there.
 - alert: RedoubtWritesRefused
   expr: max by (namespace, cluster, reason) (redoubt_operator_condition{type="Writable", reason!="NoMaster"}) == 0
   for: 1m

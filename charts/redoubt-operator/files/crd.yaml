@@ -3220,6 +3220,37 @@ spec:
                   retryAt:
                     type: string
                     description: Time of the next attempt.
+              memberMoves:
+                type: array
+                description: Recent moves that restore the spread.
+                items:
+                  type: object
+                  properties:
+                    shard:
+                      type: integer
+                      description: Index of the shard.
+                    pod:
+                      type: string
+                      description: Replica to replace.
+                    attempts:
+                      type: integer
+                      description: Recent attempts.
+                    at:
+                      type: string
+                      description: Start of the last attempt.
+                    message:
+                      type: string
+                      description: Why the attempt failed.
+                    nodes:
+                      type: array
+                      items:
+                        type: string
+                      description: Preferred nodes, during a move.
+                    members:
+                      type: array
+                      items:
+                        type: string
+                      description: UIDs of the earlier Pods, during a move.
               surge:
                 type: object
                 description: State of `update.surge`.
@@ -6561,6 +6592,37 @@ spec:
                   retryAt:
                     type: string
                     description: Time of the next attempt.
+              memberMoves:
+                type: array
+                description: Recent moves that restore the spread.
+                items:
+                  type: object
+                  properties:
+                    shard:
+                      type: integer
+                      description: Index of the shard.
+                    pod:
+                      type: string
+                      description: Replica to replace.
+                    attempts:
+                      type: integer
+                      description: Recent attempts.
+                    at:
+                      type: string
+                      description: Start of the last attempt.
+                    message:
+                      type: string
+                      description: Why the attempt failed.
+                    nodes:
+                      type: array
+                      items:
+                        type: string
+                      description: Preferred nodes, during a move.
+                    members:
+                      type: array
+                      items:
+                        type: string
+                      description: UIDs of the earlier Pods, during a move.
               surge:
                 type: object
                 description: State of `update.surge`.

@@ -17,9 +17,10 @@ spec:
         {{- end }}
       {{- $found := dict "prometheus.io/scrape" "true" "prometheus.io/port" "8080" }}
       {{- $annotations := .Values.serviceMonitor.enabled | ternary dict $found }}
-      {{- with kindIs "invalid" .Values.podAnnotations | ternary $annotations .Values.podAnnotations }}
-      annotations: {{- toYaml . | nindent 8 }}
-      {{- end }}
+      {{- $annotations = kindIs "invalid" .Values.podAnnotations | ternary $annotations .Values.podAnnotations }}
+      {{- /* Otherwise Cluster Autoscaler keeps every node with an operator Pod, because of its emptyDir. */}}
+      {{- $evictable := dict "cluster-autoscaler.kubernetes.io/safe-to-evict" "true" }}
+      annotations: {{- mergeOverwrite $evictable $annotations | toYaml | nindent 8 }}
     spec:
       serviceAccountName: {{ include "redoubt-operator.serviceAccount" . }}
       {{- with .Values.imagePullSecrets }}

@@ -292,6 +292,20 @@ class DataLost(ConditionType):
     NO_LOSS = Reason("NoLoss", FALSE)
 
 
+class FaultTolerant(ConditionType):
+    """Every shard has a current copy outside any one node, and outside any one zone if that is requested."""
+
+    is_exported = True
+
+    SPREAD = Reason("Spread", TRUE)
+    SHARED_NODE = Reason("SharedNode", FALSE)
+    SHARED_ZONE = Reason("SharedZone", FALSE)
+    SINGLE_NODE = Reason("SingleNode", FALSE)
+    SPREAD_OFF = Reason("SpreadOff", FALSE)
+    NO_SPARE_COPY = Reason("NoSpareCopy", FALSE)
+    NO_REPLICAS = Reason("NoReplicas", FALSE)
+
+
 class CopiesKept(ConditionType):
     """A volume or a file may have writes that the cluster lacks. Absent until the first such copy."""
 

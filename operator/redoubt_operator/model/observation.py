@@ -19,6 +19,7 @@ from redoubt_operator.model.member_status import MemberStatus as MemberStatus
 from redoubt_operator.model.member_status import Phase as Phase
 from redoubt_operator.model.member_status import Role as Role
 from redoubt_operator.model.password_record import AclUser, Login, RecordSecret
+from redoubt_operator.model.pool_node import PoolNode
 from redoubt_operator.model.sample import Sample
 from redoubt_operator.model.sites import SiteSecrets
 from redoubt_operator.model.slots import SlotRange
@@ -474,6 +475,8 @@ class Observation:
     """The archive Pod."""
     restore: Seen[JobPod | None] = None
     """The restore Pod. None if it does not exist or the cluster has no bootstrap."""
+    node_pool: tuple[PoolNode, ...] = ()
+    """All Nodes of the Kubernetes cluster, if the operator may watch them."""
     generated_secrets: tuple[GeneratedSecret, ...] = ()
     outages: tuple[Outage, ...] = ()
     refusals: tuple[ConfigRefusal, ...] = ()

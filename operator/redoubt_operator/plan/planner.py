@@ -69,6 +69,7 @@ from redoubt_operator.plan.owned.disruption_budgets import reconcile_disruption_
 from redoubt_operator.plan.owned.name_conflicts import report_name_conflicts
 from redoubt_operator.plan.owned.object_metadata import reconcile_object_metadata
 from redoubt_operator.plan.owned.volumes import reconcile_volumes
+from redoubt_operator.plan.placement.member_moves import move_members, with_member_move
 from redoubt_operator.plan.rollout.in_place_resize import resize_pods_in_place
 from redoubt_operator.plan.rollout.last_working_spec import (
     WORKING_FIELD,
@@ -130,6 +131,7 @@ def plan(
     report_bad_references(user_spec, draft)
     view = with_maintenance_window(effective, view, draft, now_s)
     working = last_working_spec(user_spec, effective, view, origin.text)
+    view = with_member_move(effective, view, now_s)
     view = with_surge_capacity(effective, view, now_s)
     view = with_fallback(user_spec, effective, view, working, now_s)
     view = with_surge(effective, view, now_s)
@@ -207,6 +209,7 @@ def _run_rules(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: float)
     resize_pods_in_place(spec, view, draft, now_s)
     replace_outdated_pods(spec, view, draft, now_s)
     spread_masters(spec, view, draft, now_s)
+    move_members(spec, view, draft, now_s)
 
     # Client access. The Services come after every rule that can change a master.
     reconcile_sentinel_port(spec, view, draft)

@@ -37,6 +37,7 @@ from redoubt_operator.model.observation import ApiRefusal, ConfigRefusal, Observ
 from redoubt_operator.model.user_requests import UserRequests
 from redoubt_operator.observe import projection
 from redoubt_operator.observe.members import LastMaster
+from redoubt_operator.observe.node_pool import NodePool
 from redoubt_operator.observe.observer import Observer, statuses
 from redoubt_operator.observe.outages import Outages
 from redoubt_operator.observe.scrapes import Monitor, ScrapeTarget
@@ -133,6 +134,7 @@ class Reconciler:
         self._lease_renewed_at_s = lease_renewed_at_s
         self._listener = listener or NullListener()
         self._users = users
+        self.node_pool = NodePool()
         self._clusters: dict[Key, _Cluster] = {}
         self._cluster_of_pod: dict[str, Key] = {}
 
@@ -206,6 +208,7 @@ class Reconciler:
             seen=replace(
                 observed.seen,
                 outages=cluster.outages.all(),
+                node_pool=self.node_pool.nodes,
                 refusals=tuple(cluster.refusals.values()),
                 api_refusals=cluster.api_refusals,
                 generated_secrets=self._kube.generated_secrets.take(key),

@@ -13,6 +13,7 @@ and a known object is queued only if it has changed.
 from __future__ import annotations
 
 import ssl
+import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
@@ -23,6 +24,7 @@ from redoubt_operator.kube.client import Kube
 from redoubt_operator.model.names import GROUP, LABEL_CLUSTER, PLURAL, VERSION, Key
 from redoubt_operator.model.observation import ContainerState, HostNode
 from redoubt_operator.observe import projection
+from redoubt_operator.observe.node_pool import NodePool
 from redoubt_operator.runtime.workqueue import Workqueue
 
 # Further Nodes are not cached, so their events trigger too many reconciles rather than too few.
@@ -38,7 +40,13 @@ Body = Mapping[str, Any]
 class Waker:
     """Queues the clusters that watch events affect."""
 
-    def __init__(self, queue: Workqueue, clusters_on_node: Callable[[str], list[Key]]) -> None:
+    def __init__(
+        self,
+        queue: Workqueue,
+        clusters_on_node: Callable[[str], list[Key]],
+        node_pool: NodePool | None = None,
+    ) -> None:
+        self._node_pool = node_pool or NodePool()
         self._queue = queue
         self._clusters_on_node = clusters_on_node
         # The last seen state of each object, to filter out events without a relevant change.
@@ -87,6 +95,7 @@ class Waker:
 
     def node(self, kind: str | None, body: Body) -> None:
         """Handle a Node event. Queue the Node's clusters if it was lost, recovered or cordoned."""
+        self._node_pool.update(body, time.time(), is_deleted=kind == "DELETED")
         node = projection.host_node(body)
         before = self._nodes.pop(node.name, None)
         if kind != "DELETED" and len(self._nodes) < NODES_MAX:

@@ -56,6 +56,7 @@ class Draft:
     journal: MigrationJournal | None = None  # Slot migrations to record. None: unchanged.
     removing: set[int] = field(default_factory=set)  # Empty shards to remove. Never iterated.
     open_slots: tuple[Mapping[str, Any], ...] = ()  # status.openSlots
+    member_moves: list[Mapping[str, Any]] | None = None  # status.memberMoves. None: unchanged.
     users: UserReport | None = None  # The decisions about RedoubtUsers.
     ends_voting: bool = False  # The members must stop electing by voter list.
     restore: JobStatus | None = None  # The bootstrap job. None: the cluster starts empty.

@@ -369,6 +369,17 @@ class Surge:
 
 
 @dataclass(frozen=True, slots=True)
+class MemberMove:
+    """The next step of the move that restores a shard's spread."""
+
+    shard: int
+    hostnames: tuple[str, ...] = ()  # Set while the shard should have an additional member on such a node.
+    added_uid: str = ""  # The additional Pod. Its failure ends the move, and needs no person.
+    leaving_uid: str = ""  # The Pod to remove: the replaced replica or, after a failure, the additional one.
+    failure: str = ""
+
+
+@dataclass(frozen=True, slots=True)
 class ClusterView:
     """The whole cluster as the planner sees it."""
 
@@ -392,6 +403,7 @@ class ClusterView:
     fallback: Fallback | None = None
     update_pause: Mapping[str, Any] | None = None  # status.pausedUpdate
     surge: Surge = Surge()
+    member_move: MemberMove | None = None
 
     @property
     def servers(self) -> tuple[Server, ...]:
@@ -412,6 +424,11 @@ class ClusterView:
             return True
         statuses = (one.status for one in self.servers if one.shard == index)
         return any(status is not None and (status.exports or status.imports) for status in statuses)
+
+    def move_in(self, shard: int) -> MemberMove:
+        """Return the move of a shard's member. All its fields are empty if no member moves."""
+        move = self.member_move
+        return move if move is not None and move.shard == shard else MemberMove(shard)
 
     def fallback_for(self, shard: int) -> Fallback | None:
         """Return the template for a shard's new Pods, if that is not the template of the spec."""

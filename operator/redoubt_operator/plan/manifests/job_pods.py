@@ -16,7 +16,7 @@ from redoubt_operator.model.observation import Manifest
 from redoubt_operator.plan.manifests.job_resources import size_job_pod
 from redoubt_operator.plan.manifests.objects import AUTH_PATH, TLS_PATH
 from redoubt_operator.plan.manifests.pod_templates import job_template, merge_template
-from redoubt_operator.plan.manifests.pods import USER_FIELDS, USER_ID
+from redoubt_operator.plan.manifests.pods import SAFE_TO_EVICT, USER_FIELDS, USER_ID
 from redoubt_operator.resource.archive import Archive, source_identity
 from redoubt_operator.resource.auth import DefaultUser
 from redoubt_operator.resource.backup import BackupSpec, Verification
@@ -125,6 +125,8 @@ def archive_pod(
     settings = [pod["spec"], asdict(job_template(cluster))]
     revision = hashlib.sha256(json.dumps(settings, sort_keys=True).encode()).hexdigest()[:12]
     pod["metadata"]["annotations"][names.ANNOTATION_REVISION] = revision
+    # The other jobs end by themselves, but this Pod's emptyDir would keep its node forever.
+    pod["metadata"]["annotations"].setdefault(SAFE_TO_EVICT, "true")
     builder.arguments += ["--from", ",".join(f"{source}:{names.PORT_CLIENT}" for source in sources)]
     size_job_pod(pod, cluster)
     return pod

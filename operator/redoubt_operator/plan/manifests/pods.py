@@ -8,11 +8,13 @@ the template or a default therefore restarts nothing.
 import hashlib
 import json
 from collections.abc import Mapping
+from copy import deepcopy
 from dataclasses import asdict, fields, is_dataclass
 from typing import Any, Final
 
 from redoubt_operator.model import names
 from redoubt_operator.model.observation import ClusterMeta, Manifest
+from redoubt_operator.model.pool_node import HOSTNAME_LABEL
 from redoubt_operator.plan.manifests.objects import (
     AUTH_PATH,
     CONFIG_FILE,
@@ -268,9 +270,19 @@ def resources(spec: ClusterSpec) -> dict[str, Any]:
     return {name: part for name, part in merged.items() if part}
 
 
+def preferring_nodes(manifest: Manifest, hostnames: tuple[str, ...]) -> Manifest:
+    """Return a Pod that prefers these nodes. A requirement would keep an autoscaler from removing them."""
+    changed = deepcopy(manifest)
+    expression = {"key": HOSTNAME_LABEL, "operator": "In", "values": list(hostnames)}
+    affinity = changed["spec"].setdefault("affinity", {}).setdefault("nodeAffinity", {})
+    terms = affinity.setdefault("preferredDuringSchedulingIgnoredDuringExecution", [])
+    terms.append({"weight": 100, "preference": {"matchExpressions": [expression]}})
+    return changed
+
+
 def _affinity(spec: ClusterSpec, meta: ClusterMeta, shard: int) -> dict[str, Any]:
     term = {
-        "topologyKey": "kubernetes.io/hostname",
+        "topologyKey": HOSTNAME_LABEL,
         "labelSelector": {"matchLabels": names.shard_selector(meta.name, shard)},
     }
     match spec.placement.nodes_rule:

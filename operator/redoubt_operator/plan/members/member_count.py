@@ -7,6 +7,7 @@ replicas that stay.
 A shard without replicas gets a temporary replica when its only Pod is outdated or on a cordoned node, so that
 a switchover can precede the deletion. A synchronous shard gets one if its writes need every replica.
 With `spec.update.surge`, other shards get one during their update (rollout/surge.py).
+A shard also gets one while a member moves to another node (placement/member_moves.py).
 A member with the last working template stands in for each Pod that halts a rolling update.
 """
 
@@ -54,7 +55,8 @@ def _members_for_volumes(shard: Shard, claims: Iterable[Claim]) -> int:
 
 
 def _regular_members(spec: ClusterSpec, view: ClusterView, shard: Shard) -> int:
-    temporary = int(needs_temporary_replica(spec, view, shard) or shard.index in view.surge.shards)
+    is_adding = shard.index in view.surge.shards or bool(view.move_in(shard.index).hostnames)
+    temporary = int(needs_temporary_replica(spec, view, shard) or is_adding)
     stand_ins = 0 if shard.master is None else len(view.failing_members(shard))
     return spec.members_per_shard + max(temporary, stand_ins)
 
@@ -243,6 +245,8 @@ def _surplus(spec: ClusterSpec, view: ClusterView, shard: Shard, wanted: int) ->
         return not must_be_replaced(view, server), -zones, -nodes, -server.serial
 
     others = [one for one in shard.staying if one is not shard.master]
+    if leaving_uid := view.move_in(shard.index).leaving_uid:
+        others = [one for one in others if one.pod.uid == leaving_uid]
     others.sort(key=rank)
     for victim in others:
         staying = [one for one in shard.healthy_replicas if one is not victim]
@@ -308,6 +312,8 @@ def _create(
     manifest = pods.pod(
         spec, view.seen.meta, shard.index, serial, claim_name, mounts_record=is_record_ours(view.seen)
     )
+    if hostnames := view.move_in(shard.index).hostnames:
+        manifest = pods.preferring_nodes(manifest, hostnames)
     draft.do(CreatePod(manifest, because, shard.index), WAITING_S)
 
 

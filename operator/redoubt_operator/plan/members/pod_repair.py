@@ -124,7 +124,8 @@ def _report_stuck(view: ClusterView, shard: Shard, server: Server, draft: Draft,
     is_ignored = not reason and not server.pod.node and now_s - server.pod.created_at_s >= UNSCHEDULED_S
     if is_ignored:
         reason = "has not been picked up by any scheduler"
-    if not reason or server.pod.is_terminating or server.pod.uid in view.surge.pending_uids:
+    is_optional = server.pod.uid in (*view.surge.pending_uids, view.move_in(server.shard).added_uid)
+    if not reason or server.pod.is_terminating or is_optional:
         return
     if now_s - server.pod.created_at_s < STUCK_S:
         draft.requeue(WAITING_S)

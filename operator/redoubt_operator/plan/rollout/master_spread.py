@@ -46,14 +46,12 @@ class _Switch:
 def spread_masters(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: float) -> None:
     """Start the switchover that reduces the skew most, if the cluster is stable."""
     is_allowed = spec.placement.spread.masters is not MasterSpread.OFF and not view.is_window_closed
-    if not is_allowed or not _is_settled(spec, view, draft):
+    if not is_allowed or not is_settled(spec, view, draft):
         return
     best = min(_switches(view), key=lambda one: (one.skew, one.shard.index), default=None)
     if best is None:
         return
-    stable_s = min(
-        age_s(view.seen, Ready.name, "True", now_s), age_s(view.seen, Reconciling.name, "False", now_s)
-    )
+    stable_s = stable_for_s(view, now_s)
     if stable_s < STABLE_S:
         draft.requeue(STABLE_S - stable_s)
         return
@@ -66,7 +64,14 @@ def spread_masters(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: fl
     switch_over(best.shard, best.candidate, because, draft)
 
 
-def _is_settled(spec: ClusterSpec, view: ClusterView, draft: Draft) -> bool:
+def stable_for_s(view: ClusterView, now_s: float) -> float:
+    """Return for how long the cluster has been Ready and unchanged."""
+    return min(
+        age_s(view.seen, Ready.name, "True", now_s), age_s(view.seen, Reconciling.name, "False", now_s)
+    )
+
+
+def is_settled(spec: ClusterSpec, view: ClusterView, draft: Draft) -> bool:
     """Return whether the cluster is fully observed, caught up and current, and this plan is empty."""
     return (
         view.nodes is not None

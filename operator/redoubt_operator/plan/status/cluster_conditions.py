@@ -152,6 +152,10 @@ def _reconciling(
         return Reconciling.SLOTS_MOVE(moving)
     if scaling := _scaling(spec, view, draft):
         return Reconciling.SHARDS_CHANGE(scaling)
+    if view.member_move is not None:
+        return Reconciling.MEMBERS_CHANGE(
+            f"Moving a member of shard {view.member_move.shard} to another node."
+        )
     wrong = [one for one in view.shards if len(one.servers) != members_wanted(spec, view, one)]
     if indexes := sorted({shard.index for shard in wrong} | draft.busy | view.surge.shards):
         message = f"Members are changing in {named('shard', indexes)}."

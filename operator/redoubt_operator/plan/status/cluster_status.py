@@ -39,6 +39,8 @@ from redoubt_operator.plan.members.volume_replacement import replaced_volumes
 from redoubt_operator.plan.network.external_access import external_address
 from redoubt_operator.plan.owned.api_errors import optional_secret_notes
 from redoubt_operator.plan.owned.name_conflicts import primary_service_note
+from redoubt_operator.plan.placement.fault_tolerance import fault_tolerant
+from redoubt_operator.plan.placement.member_moves import describe_member_moves
 from redoubt_operator.plan.rollout.maintenance import describe_maintenance, maintenance_warnings
 from redoubt_operator.plan.rollout.surge import describe_surge
 from redoubt_operator.plan.rollout.surge_capacity import surge_note
@@ -85,7 +87,12 @@ def build_status(
     seen, kept = view.seen, kept_copies(spec, view)
     conditions = (
         *with_hibernation_conditions(
-            cluster_conditions(spec, view, draft, differences, is_paused, now_s), view, draft
+            (
+                *cluster_conditions(spec, view, draft, differences, is_paused, now_s),
+                fault_tolerant(spec, view),
+            ),
+            view,
+            draft,
         ),
         *writable(spec, view, draft),
         password_applied(spec, view, now_s),
@@ -161,6 +168,7 @@ def _optional_fields(
         "lastSwitchover": draft.switchover or seen.status.get("lastSwitchover"),
         "lastDataLossOverride": draft.override or seen.status.get("lastDataLossOverride"),
         "pausedUpdate": view.update_pause,
+        "memberMoves": describe_member_moves(view, draft),
         "surge": describe_surge(view),
         "replacedVolumes": replaced_volumes(view),
         "lastFailover": _last_failover(seen),

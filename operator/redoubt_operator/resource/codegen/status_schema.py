@@ -5,6 +5,7 @@ The schema must list every field that plan/status/ writes, because the API serve
 
 from typing import Any
 
+from redoubt_operator.resource.codegen.member_moves_schema import member_moves_schema
 from redoubt_operator.resource.codegen.sites_schema import sites_status_schema
 
 Schema = dict[str, Any]
@@ -87,6 +88,7 @@ def status_schema() -> Schema:
             **_remark_schemas(),
             **_stored_spec_schemas(),
             "pausedUpdate": _paused_update_schema(),
+            "memberMoves": member_moves_schema(),
             "surge": _surge_schema(),
             "keptCopies": _kept_copies_schema(),
             "replacedVolumes": _replaced_volumes_schema(),

@@ -50,6 +50,7 @@ def test_the_status_of_a_running_cluster():
         "ConfigApplied",
         "Paused",
         "DataLost",
+        "FaultTolerant",
         "Writable",
         "PasswordApplied",
     ]
