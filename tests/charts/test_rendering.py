@@ -66,6 +66,17 @@ def test_the_operator_chart_renders_the_same_objects_as_the_manifests(render: Re
         assert charted[key] == manifest, key
 
 
+def test_no_gitops_tool_may_prune_or_delete_a_crd(render: Render) -> None:
+    objects = render(OPERATOR_CHART, "redoubt-operator")
+    found = [one["metadata"]["annotations"] for one in objects if one["kind"] == "CustomResourceDefinition"]
+    protection = {
+        "argocd.argoproj.io/sync-options": "Prune=false,Delete=false",
+        "kustomize.toolkit.fluxcd.io/prune": "disabled",
+        "helm.sh/resource-policy": "keep",
+    }
+    assert found == [protection] * 4
+
+
 def test_the_release_manifest_equals_the_documented_kustomize_overlay(tmp_path: Path) -> None:
     shutil.copytree(ROOT / "manifests", tmp_path / "manifests")
     [kustomization] = documents("getting-started/installation.md")

@@ -9,7 +9,7 @@ import yaml
 
 from redoubt_operator.model import names
 from redoubt_operator.resource.backup import BackupSpec, ScheduleSpec
-from redoubt_operator.resource.codegen.crd import Schema, object_schema
+from redoubt_operator.resource.codegen.crd import Schema, crd_metadata, object_schema
 from redoubt_operator.resource.codegen.status_schema import (
     condition_schema,
     journal_schema,
@@ -124,7 +124,7 @@ def single_version_crd(
     return {
         "apiVersion": "apiextensions.k8s.io/v1",
         "kind": "CustomResourceDefinition",
-        "metadata": {"name": f"{plural}.{names.GROUP}"},
+        "metadata": crd_metadata(plural),
         "spec": {
             "group": names.GROUP,
             "scope": "Namespaced",

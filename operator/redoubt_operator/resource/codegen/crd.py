@@ -71,7 +71,7 @@ def crd() -> Schema:
     return {
         "apiVersion": "apiextensions.k8s.io/v1",
         "kind": "CustomResourceDefinition",
-        "metadata": {"name": f"{names.PLURAL}.{names.GROUP}"},
+        "metadata": crd_metadata(names.PLURAL),
         "spec": {
             "group": names.GROUP,
             "scope": "Namespaced",
@@ -90,6 +90,15 @@ def crd() -> Schema:
             ],
         },
     }
+
+
+def crd_metadata(plural: str) -> Schema:
+    """Return a CRD's metadata. Deleting a CRD deletes its resources, so no GitOps tool may prune one."""
+    annotations = {
+        "argocd.argoproj.io/sync-options": "Prune=false,Delete=false",
+        "kustomize.toolkit.fluxcd.io/prune": "disabled",
+    }
+    return {"name": f"{plural}.{names.GROUP}", "annotations": annotations}
 
 
 def spec_schema() -> Schema:
