@@ -36,6 +36,7 @@ VERBS: Final = {
     "backup": "Create an on-demand backup",
     "backups": "List backups and recoverable time ranges",
     "restore": "Restore a backup or a point in time into a new cluster",
+    "copies": "List, fetch or discard kept copies",
     "cutover": "Complete a migration from Redis or Valkey",
     "rotate": "Rotate the password of a user",
 }
@@ -78,6 +79,10 @@ DETAILS: Final = {
             "cluster is Ready."
         ),
         ("demo restored", "demo restored --time 2026-01-31T14:05:00Z"),
+    ),
+    "copies": (
+        "A kept copy is a file or a volume that may have writes that the cluster lacks.",
+        ("demo", "demo --fetch demo-0-0/diverged-1.rdb", "demo --discard data-demo-0-0"),
     ),
     "cutover": (
         (
@@ -206,6 +211,10 @@ def _add_own(verb: str, added: argparse.ArgumentParser) -> None:
             add("command", metavar="ARG", nargs="*", default=[], help=about)
         case "restore":
             _add_restore(added)
+        case "copies":
+            either = added.add_mutually_exclusive_group().add_argument
+            either("--fetch", metavar="COPY", help="download a file into the current directory")
+            either("--discard", metavar="COPY", help="delete a copy, and lose the writes that only it has")
         case "cutover":
             _add_cutover(added)
         case "promote":

@@ -32,6 +32,7 @@ from redoubt_operator.kubectl.completion import COMPLETE
 from redoubt_operator.kubectl.completion import main as complete
 from redoubt_operator.kubectl.event_log import FOLLOW_EVERY_S, read_events, show_events
 from redoubt_operator.kubectl.explanation import explain
+from redoubt_operator.kubectl.kept_copies import copies_of, copies_page, discard_copy, fetch_copy
 from redoubt_operator.kubectl.kubeconfig import KubeconfigError, connect
 from redoubt_operator.kubectl.operations import Outcome, Refused
 from redoubt_operator.kubectl.passthrough import connect_command, cutover_command, kubectl, show_console
@@ -96,6 +97,8 @@ async def _run(options: argparse.Namespace) -> list[str]:
             return [*kubectl(options), *cutover_command(manifest, options)]
         elif options.verb == "backups":
             await _list_backups(connection.kube, namespace, options.name, console)
+        elif options.verb == "copies":
+            await _handle_copies(connection.kube, namespace, options, console)
         elif options.verb == "report":
             console.out(await _report(connection.kube, namespace, options.name, options.file))
         elif options.verb in MUTATING_VERBS:
@@ -155,6 +158,19 @@ async def _list_backups(kube: Kube, namespace: str, name: str, console: Console)
         print_lines(console, backups_page(rows, width_of(console)))
     else:
         sys.stderr.write(f"No backups of {name} found in namespace {namespace}.\n")
+
+
+async def _handle_copies(kube: Kube, namespace: str, options: argparse.Namespace, console: Console) -> None:
+    """Fetch, discard or list kept copies. An empty list writes nothing to standard output."""
+    manifest = await read_cluster(kube, namespace, options.name)
+    if options.fetch is not None:
+        console.out(fetch_copy(kubectl(options), manifest, options.fetch))
+    elif options.discard is not None:
+        console.out(await discard_copy(kube, kubectl(options), manifest, options.discard))
+    elif copies := copies_of(manifest):
+        print_lines(console, copies_page(copies, width_of(console)))
+    else:
+        sys.stderr.write(f"{options.name} has no kept copies.\n")
 
 
 async def _explain(kube: Kube, namespace: str, name: str, console: Console) -> None:
