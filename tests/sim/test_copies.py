@@ -86,6 +86,33 @@ def test_the_volume_of_a_lost_master_is_kept_and_named_until_a_person_deletes_it
     stage.wait(lambda: eu.condition("CopiesKept")[0] == "False", "the condition clears")
 
 
+def test_a_kept_volume_outlasts_synchronous_replication_and_the_loss_of_the_status():
+    stage, eu = lose_newest_member(**AOF)
+    [claim] = kept(eu)
+    eu.edit(durability={"mode": "Synchronous"})
+    stage.wait(lambda: eu.condition("DurabilityHealthy")[0] == "True", "synchronous replication")
+    eu.kubernetes.status = {}  # As after --cascade=orphan.
+    stage.run(10_000)
+    assert (claim in eu.kubernetes.volumes, kept(eu)) == (True, [claim])
+
+
+@pytest.mark.parametrize("has_write", [False, True])
+def test_only_a_write_of_a_client_counts_as_lost_on_a_partitioned_master(has_write):
+    stage = Audited(count=1, topology="Replicated", replicasPerShard=2)
+    eu = stage.primary
+    master = stage.members(eu)[0]
+    stage.client.ask(master.address, "SET", "session", 1, "PX", 700)
+    stage.client.ask(master.address, "HSETEX", "tokens", "PX", 700, "FIELDS", 1, "a", 1)
+    stage.run(200)
+    stage.isolate_member(eu, master)
+    assert stage.client.ask(master.address, "PUBLISH", "chat", "hello") == 0
+    if has_write:
+        assert stage.write()
+    stage.run(10_000)
+    stage.settle()
+    assert (eu.condition("DataLost")[0], len(kept(eu))) == (str(has_write), has_write)
+
+
 @pytest.mark.parametrize(("fault", "member"), [("lose_node", 1), ("kill", 0)])
 def test_a_contained_copy_is_neither_kept_nor_reported(fault, member):
     stage = Audited(count=1, is_local=True, **AOF)

@@ -341,7 +341,7 @@ class Config:
     synchronous_fsync: bool = False
     synchronous_timeout: int = 10_000
     synchronous_buffer_limit: int = 67_108_864
-    diverged_size_max: int = 1_073_741_824
+    diverged_size_max: int = 1_099_511_627_776
 
     # Sites
     site_name: str = ""

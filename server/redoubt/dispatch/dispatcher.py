@@ -236,7 +236,7 @@ class CommandDispatcher(Dispatcher):
         state.statistics.expired_keys += 1
         state.events.notify(database, EVENT_EXPIRED, b"expired", key)
         if replication.is_feeding:
-            replication.feed(database, [b"DEL", key])
+            replication.feed_incidental(database, [b"DEL", key])
         return True
 
     def begin_unit(self) -> None:

@@ -69,6 +69,10 @@ class ReplicationHook:
         """Append a write to the backlog and to every replica's link."""
         raise AssertionError
 
+    def feed_incidental(self, database: int, argv: list[bytes]) -> None:
+        """Append an expiry, an eviction or a message. A dataset that lacks only those has lost no write."""
+        self.feed(database, argv)
+
     def admit_newer(self, command: str, version: int, is_replayed: bool) -> None:
         """Announce a write that needs this RDB version. Raise CommandError if a replica would discard it."""
 

@@ -301,7 +301,7 @@ class Maintenance(MaintenanceHook):
         self.state.dispatcher.sample_next_command()
         self.state.events.notify(database, EVENT_EVICTED, b"evicted", key)
         if self.state.replication.is_feeding:
-            self.state.replication.feed(database, [b"DEL", key])
+            self.state.replication.feed_incidental(database, [b"DEL", key])
 
 
 def counted_buffer_bytes(state: ServerState) -> int:

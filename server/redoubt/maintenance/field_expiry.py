@@ -76,7 +76,7 @@ class FieldExpiry:
         index_field_expiry(keyspace, key, found)
         replication = self.state.replication
         if replication.is_feeding:
-            replication.feed(keyspace.database, [b"HDEL", key, *fields])
+            replication.feed_incidental(keyspace.database, [b"HDEL", key, *fields])
         self.state.statistics.expired_fields += len(fields)
         events = self.state.events
         events.notify(keyspace.database, EVENT_HASH, b"hexpired", key)

@@ -71,6 +71,11 @@ class Replication(ReplicationHook):
     def feed(self, database: int, argv: list[bytes]) -> None:
         self.stream.feed(database, argv)
 
+    def feed_incidental(self, database: int, argv: list[bytes]) -> None:
+        written_offset = self.stream.written_offset
+        self.stream.feed(database, argv)
+        self.stream.written_offset = written_offset
+
     def admit_newer(self, command: str, version: int, is_replayed: bool) -> None:
         self.older_replicas.admit(command, version, is_replayed)
 

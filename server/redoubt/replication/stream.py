@@ -81,7 +81,7 @@ class ReplicationStream:
         # The data's place in a group of sites, by the names in SITE_FIELDS.
         self.site_fields: dict[bytes, bytes] = {}
         self.ancestors = History([])
-        # No write ends after this offset.
+        # No write ends after this offset. A master does not count its own expiries and evictions.
         self.written_offset = 0
         # The offset from which this process has produced the stream.
         self.own_offset = 0

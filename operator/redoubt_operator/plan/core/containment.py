@@ -70,6 +70,8 @@ def _member_on(shard: Shard, store: str) -> Server | None:
 
 def _is_kept_volume(shard: Shard, store: str) -> bool:
     """Return whether a volume may predate synchronous replication, or an override of its proof."""
+    if not shard.ledger:  # Without the status, nothing says when a volume was retired.
+        return any(one.name == store for one in shard.retired)
     return any(one.get("claim") == store and "file" not in one for one in shard.kept)
 
 

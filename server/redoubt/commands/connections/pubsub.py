@@ -182,7 +182,7 @@ def _propagate(ctx: Session, argv: list[bytes], is_sharded: bool) -> None:
     if state.cluster is not None and state.config.is_cluster_mode:
         state.cluster.publish(argv[1], argv[2], is_sharded, state.now_ms)
     elif state.replication.is_feeding and not state.replication.is_replica:
-        state.replication.feed(ctx.database, argv)
+        state.replication.feed_incidental(ctx.database, argv)
 
 
 container("PUBSUB", group=PUBSUB_GROUP, since="2.8.0", summary="Inspect Pub/Sub channels and subscriptions.")

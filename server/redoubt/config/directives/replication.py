@@ -148,7 +148,8 @@ ROWS: Final[list[Directive]] = [
         "diverged-size-max",
         Memory(),
         "Maximum size of the RDB file in which a former master saves diverged data before a full sync "
-        "replaces the data. Cluster nodes only. 0 disables the file.",
+        "replaces the data. The free disk space also limits the file. Cluster nodes only. "
+        "0 disables the file.",
         alias="diverged-file-max-size",
         is_renamed=True,
     ),

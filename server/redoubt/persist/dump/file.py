@@ -98,7 +98,7 @@ class DumpFile(PersistenceHook):
         replication = self.state.replication
         if replication.is_feeding:
             for database, key in loader.dropped:
-                replication.feed(database, [b"DEL", key])
+                replication.feed_incidental(database, [b"DEL", key])
             replication.before_flush(now_ms)
         loader.dropped = []
 
