@@ -85,6 +85,7 @@ class Link:
         self.is_heavy = False
         # The peer connected with TLS, so redirects and topology replies give it TLS ports.
         self.is_encrypted = False
+        self.is_member = False  # The peer has proved a member key (see redoubt.access.member_handshake).
         self.tls_bytes = 0  # see redoubt.clients.connection_memory
         # The client connected to `external-port`, so it receives the nodes' external addresses.
         self.is_external = False

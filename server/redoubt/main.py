@@ -38,6 +38,7 @@ from redoubt.runtime.system.cgroup import Cgroup
 from redoubt.runtime.system.config_source import find_files, read_text
 from redoubt.runtime.system.directory import follow_dir, warn_of_unused_aof
 from redoubt.runtime.system.file_locks import lock_files
+from redoubt.runtime.system.member_file import read_trust
 from redoubt.runtime.system.password_files import watch_password_files
 from redoubt.runtime.system.service import Service
 from redoubt.runtime.system.supervisor import Supervisor, daemonize
@@ -164,6 +165,7 @@ def serve(config: Config, damage_path: str) -> int:
         return 1
     process = RunningProcess()
     node.state.process = process
+    node.state.trust = read_trust(os.environ)
     if reason := node.governor.limit_error():
         log.warn("%s. Exiting.", reason)
         return 1

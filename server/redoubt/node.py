@@ -21,6 +21,7 @@ from redoubt.clients.connection_memory import set_tls_bytes
 from redoubt.clients.key_waits import KeyWaitListener
 from redoubt.clients.keyspace_events import KeyspaceEvents
 from redoubt.clients.limits import ClientLimits
+from redoubt.clients.peer_check import expire_peer_checks
 from redoubt.clients.tracking import TrackingListener, TrackingTable
 from redoubt.clients.users import load_configured_users
 from redoubt.clients.watches import WatchListener
@@ -33,6 +34,7 @@ from redoubt.cluster.commands import (  # noqa: F401 - register commands
     migration_tasks,
     slot_deletion,
     slot_stats,
+    trust,
 )
 from redoubt.cluster.message_handler import create_cluster
 from redoubt.command_table.gates import GATE_LOADING
@@ -343,6 +345,7 @@ class Node(LifecycleHook):
 
     def _tick_cluster(self, now_ms: int) -> None:
         if self.state.cluster is not None:
+            expire_peer_checks(self.state, now_ms)
             self.state.cluster.tick(now_ms)
 
     def _tick_sites(self, now_ms: int) -> None:

@@ -35,6 +35,7 @@ from redoubt_operator.act.password_steps import (
     replace_password,
     set_passwords,
     store_passwords,
+    trust_members,
 )
 from redoubt_operator.act.server_steps import (
     COMMAND_DEADLINE_S,
@@ -82,6 +83,7 @@ from redoubt_operator.model.actions import (
     SignAuthority,
     StoreCertificate,
     StorePasswords,
+    TrustMembers,
 )
 from redoubt_operator.model.lanes import Lane, lane_of
 from redoubt_operator.model.names import (
@@ -317,6 +319,11 @@ class Executor:
                 return True
             case JoinSite():
                 await join_site(self._pool, action, observed.keyring, COMMAND_DEADLINE_S)
+                return True
+            case TrustMembers():
+                await trust_members(
+                    self._pool, action, observed.seen.meta, observed.keyring, COMMAND_DEADLINE_S
+                )
                 return True
             case SetPasswords():
                 await set_passwords(self._pool, action, observed.keyring, COMMAND_DEADLINE_S)

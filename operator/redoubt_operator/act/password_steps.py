@@ -11,7 +11,7 @@ from typing import Any
 from redoubt_operator.kube.client import Kube
 from redoubt_operator.kube.errors import ApiError
 from redoubt_operator.kube.resources import SECRETS
-from redoubt_operator.model import names
+from redoubt_operator.model import identity, names
 from redoubt_operator.model.actions import (
     CreateSecret,
     DeleteUser,
@@ -20,6 +20,7 @@ from redoubt_operator.model.actions import (
     SetPasswords,
     SetUser,
     StorePasswords,
+    TrustMembers,
 )
 from redoubt_operator.model.keyring import Keyring, new_password, secret_value
 from redoubt_operator.model.observation import ClusterMeta, Observation
@@ -133,6 +134,19 @@ async def join_site(pool: ConnectionPool, action: JoinSite, keyring: Keyring, de
     words = [text for pair in pairs for text in pair]
     connection = pool.existing(action.target.uid)
     await connection.call("CONFIG", "SET", *words, deadline_s=deadline_s, secrets=secrets)
+
+
+async def trust_members(
+    pool: ConnectionPool, action: TrustMembers, meta: ClusterMeta, keyring: Keyring, deadline_s: float
+) -> None:
+    """Send the member key to a server. Raises ConnectionFailed or CommandRefused."""
+    key = identity.member_key(meta.uid, keyring.password(action.password))
+    words = [action.target.uid, identity.cluster_id(meta.namespace, meta.uid)]
+    words += [identity.key_id(meta.uid, action.password), key, "ADD" if action.keeps_other_keys else "ONLY"]
+    connection = pool.existing(action.target.uid)
+    await connection.call(
+        "REDOUBT", "TRUST", *words, *action.exempt_ips, deadline_s=deadline_s, secrets=[key]
+    )
 
 
 def _rendered(

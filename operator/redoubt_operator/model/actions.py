@@ -447,6 +447,18 @@ class JoinSite:
 
 
 @dataclass(frozen=True, slots=True)
+class TrustMembers:
+    """REDOUBT TRUST, with the member key of the password that has this digest."""
+
+    target: ActionTarget
+    password: str = field(repr=False)
+    keeps_other_keys: bool
+    exempt_ips: tuple[str, ...]
+    because: str
+    shard: int | None = None
+
+
+@dataclass(frozen=True, slots=True)
 class PromoteSite:
     """REDOUBT SITE-PROMOTE <site epoch seen>."""
 
@@ -578,6 +590,7 @@ Action: TypeAlias = (
     | Handover
     | CloseSlot
     | JoinSite
+    | TrustMembers
     | SetPasswords
     | SetUser
     | DeleteUser

@@ -271,6 +271,16 @@ class SearchReady(ConditionType):
     INDEXES_BUILDING = Reason("IndexesBuilding", FALSE)
 
 
+class MembersAuthenticated(ConditionType):
+    """The members accept only peers that have the cluster's key. Absent until a member has replied."""
+
+    healthy = None
+
+    ENFORCED = Reason("Enforced", TRUE)
+    OLDER_MEMBERS = Reason("OlderMembers", FALSE)
+    ENABLING = Reason("Enabling", FALSE)
+
+
 class DataRestored(ConditionType):
     """`spec.bootstrap` has completed. The bootstrap job supplies further reasons."""
 

@@ -34,6 +34,7 @@ from redoubt_operator.model.actions import (
     SignAuthority,
     StoreCertificate,
     StorePasswords,
+    TrustMembers,
 )
 
 Lane: TypeAlias = tuple[Literal["objects", "servers", "passwords", "events"], int | str | None]
@@ -70,6 +71,6 @@ def lane_of(action: Action) -> Lane:
     """Return the lane in which an action runs."""
     if isinstance(action, RecordEvent):
         return ("events", None)
-    if isinstance(action, SetPasswords | SetUser | DeleteUser):
+    if isinstance(action, SetPasswords | SetUser | DeleteUser | TrustMembers):
         return ("passwords", action.target.uid)
     return ("objects" if isinstance(action, _OBJECTS) else "servers", action.shard)

@@ -121,6 +121,9 @@ class MemberStatus:
     site_switchover_message: str = ""
     site_newer_standbys: str = ""
     site_older_standbys: str = ""
+    pod_uid: str = ""  # Empty if the image or the Pod is too old for member authentication.
+    member_keys: str = ""  # The key IDs, oldest first.
+    exempt_ips: str = ""
 
     @property
     def kept_files(self) -> tuple[str, ...]:

@@ -17,6 +17,7 @@ from redoubt_operator.model.names import ANNOTATION_PAUSED
 from redoubt_operator.model.observation import Observation, Unknown
 from redoubt_operator.model.user_requests import UserReport
 from redoubt_operator.plan.auth.connection_secret import client_endpoint, reconcile_connection_secret
+from redoubt_operator.plan.auth.member_keys import reconcile_member_keys
 from redoubt_operator.plan.auth.passwords import reconcile_passwords, with_mounted_secret
 from redoubt_operator.plan.auth.requested_users import decide_users, with_requested_users
 from redoubt_operator.plan.backup.archive import reconcile_archive
@@ -144,6 +145,7 @@ def plan(
         if decisions := decide_users(spec, view):
             endpoint = client_endpoint(effective, view)
             draft.users = UserReport(decisions, endpoint, spec.object_metadata.secrets.custom)
+        reconcile_member_keys(view, draft)
         reconcile_passwords(with_requested_users(spec, view, decisions), view, draft, now_s)
         reconcile_connection_secret(replace(effective, auth=user_spec.auth), view, draft)
         reconcile_certificate(effective, view, draft, now_s)

@@ -16,10 +16,11 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from functools import lru_cache
 from itertools import product
+from secrets import token_hex
 from typing import Final, cast
 
 from redoubt.resp.decoder import NeedMore, ReplyDecoder
-from redoubt.resp.replies import ErrorReply, ProtocolError, Reply, encode_command
+from redoubt.resp.replies import ErrorReply, ProtocolError, Reply, SimpleString, encode_command
 from redoubt_operator.model.keyring import redacted
 from redoubt_operator.model.observation import CONNECTION_REFUSED
 from redoubt_operator.servers.tls import TlsSettings
@@ -32,6 +33,7 @@ REPLY_BYTES_MAX: Final = 4 << 20
 REPLY_LINES_MAX: Final = 100_000
 # All members of a cluster get the same pipeline, and so do most clusters.
 PIPELINES_CACHED_MAX: Final = 64
+NONCE_BYTES: Final = 32
 
 # After these replies to AUTH, another password may work. A server that has just started replies LOADING to a
 # wrong password. A server that started with an empty password needs none.
@@ -221,6 +223,7 @@ async def _log_in(connection: ServerConnection, passwords: Iterable[str]) -> Non
     reply = await connection.send("REDOUBT", "RESERVE")
     if isinstance(reply, ErrorReply) and reply.text.startswith(FULL_ERROR):
         raise _refusal(reply, ())
+    await _check_identity(connection, reply)
     refusal = None
     credentials = list(product(passwords, connection.address.users))
     if len(credentials) > 1:
@@ -237,6 +240,18 @@ async def _log_in(connection: ServerConnection, passwords: Iterable[str]) -> Non
             raise refusal
     if refusal is not None:
         raise refusal
+
+
+async def _check_identity(connection: ServerConnection, reserved: Reply) -> None:
+    """Refuse a server in another Pod. A Pod's status can be stale, and a copy has the same password."""
+    words = reserved.text.split() if isinstance(reserved, SimpleString) else []
+    if len(words) < 2:
+        return  # An older server does not know its Pod.
+    if words[1] != connection.address.uid.encode():
+        connection.close()
+        raise ConnectionFailed("another Pod has this IP address")
+    # Without this command, the server would assume an older operator, and stop authenticating members.
+    raise_for_error(await connection.send("REDOUBT", "CHALLENGE", token_hex(NONCE_BYTES)))
 
 
 class ConnectionPool:

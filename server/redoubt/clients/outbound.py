@@ -3,6 +3,8 @@
 A `Route` says which TLS setting and which credentials apply. `runtime/net/dialer.py` resolves the name and
 chooses the address. Control connections also ask for a reserved connection (see `redoubt.clients.reserve`).
 Redis and older releases answer that request with an error, which changes nothing.
+
+Another member of an operator's cluster must first prove its identity (`peer_check.py`).
 """
 
 from __future__ import annotations
@@ -10,6 +12,7 @@ from __future__ import annotations
 from enum import Enum, auto
 from typing import TYPE_CHECKING, Final
 
+from redoubt.clients.peer_check import RESERVE_REQUEST, PeerCheck
 from redoubt.interfaces import Dial, Link
 from redoubt.resp.decoder import NeedMore, ReplyDecoder
 from redoubt.resp.replies import ErrorReply, Reply, encode_command
@@ -18,7 +21,6 @@ if TYPE_CHECKING:
     from redoubt.config.config import Config
     from redoubt.state.server import ServerState
 
-RESERVE_REQUEST: Final = encode_command([b"REDOUBT", b"RESERVE"])
 # The beginning of the error with which Redis, Valkey and Redoubt refuse a connection.
 FULL: Final = b"ERR max number of clients"
 
@@ -27,7 +29,8 @@ class Route(Enum):
     """The kind of peer."""
 
     REPLICATION = auto()  # A master, the target of a slot migration, or a node that confirms slots.
-    CLUSTER = auto()  # The cluster bus, and the target of MIGRATE, whose caller supplies the credentials.
+    BUS = auto()
+    CLUSTER = auto()  # The target of MIGRATE, whose caller supplies the credentials.
     SEARCH = auto()  # Another shard. It has the same requirepass, even in a cluster without replicas.
     SITE = auto()
 
@@ -35,7 +38,9 @@ class Route(Enum):
 def connect(state: ServerState, link: Link, route: Route, host: str, port: int, timeout_ms: int) -> None:
     """Connect a link. Its owner gets `opened` or `failed`. The timeout starts after the name is resolved."""
     has_cluster_tls = state.config.tls_cluster in ("yes", "prefer")
-    uses_cluster_tls = route is Route.CLUSTER or (route is Route.SEARCH and has_cluster_tls)
+    uses_cluster_tls = route in (Route.BUS, Route.CLUSTER) or (route is Route.SEARCH and has_cluster_tls)
+    if route not in (Route.CLUSTER, Route.SITE) and state.trust.needs_proof(host):
+        link.owner = PeerCheck(state, link.owner, host, route is Route.BUS)
     state.request(Dial(link, host, port, timeout_ms, uses_cluster_tls, route is Route.SITE))
 
 

@@ -44,7 +44,7 @@ CANDIDATE_MS_MAX: Final = 2_000
 # Enough to try every password and user that the operator knows.
 CANDIDATE_COMMANDS_MAX: Final = 64
 CANDIDATE_INPUT_BYTES_MAX: Final = 64 * 1024
-LOGIN_COMMANDS: Final = ("auth", "hello", "ping", "redoubt|nowait")
+LOGIN_COMMANDS: Final = ("auth", "hello", "ping", "redoubt|nowait", "redoubt|challenge", "redoubt|reserve")
 WARNING_PERIOD_MS: Final = 60_000
 
 log = logging.getLogger("redoubt")

@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Final
 
 from redoubt.clients import holds
 from redoubt.clients.control_sessions import may_use_reserve
-from redoubt.clients.outbound import RESERVE_REQUEST
+from redoubt.clients.peer_check import RESERVE_REQUEST
 from redoubt.clients.user_limits import is_rate_limited
 from redoubt.interfaces import LANE_CLIENT
 from redoubt.state.wait_reasons import FAIR_SHARE, RATE_LIMIT

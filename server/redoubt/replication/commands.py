@@ -337,6 +337,9 @@ def replconf(ctx: Session, argv: list[bytes]) -> Reply:
         if option == b"mark":
             return _mark(replication)
         if option == b"member" and replication.quorum is not None:
+            if ctx.state.trust.is_enforced() and not ctx.introduction.checks_identity:
+                # A copy of this cluster with an older image has the password and the node IDs.
+                raise CommandError(b"TRYAGAIN the operator has not admitted this node to the cluster")
             if value.startswith(b"join "):
                 replication.master.peer_for(ctx).node_id = value.split(b" ")[1][:40].decode("latin-1")
             return replication.quorum.handle(value.decode("latin-1"))

@@ -20,7 +20,8 @@ import logging
 from typing import TYPE_CHECKING, Final
 
 from redoubt.clients import outbound
-from redoubt.clients.outbound import FULL, RESERVE_REQUEST, Route
+from redoubt.clients.outbound import FULL, Route
+from redoubt.clients.peer_check import RESERVE_REQUEST
 from redoubt.command_table.gates import GATE_LOADING
 from redoubt.interfaces import LANE_REPLICA, Link, LinkOwner
 from redoubt.persist.codec.constants import CorruptFile, UnsupportedValue

@@ -132,6 +132,7 @@ class Introduction:
         self.library_name = self.library_version = b""  # CLIENT SETINFO
         self.waits_at_login = True  # False after REDOUBT NOWAIT (see redoubt.clients.early_logins)
         self.claims_reserve = False  # has sent REDOUBT RESERVE (see redoubt.clients.reserve)
+        self.checks_identity = False  # has sent REDOUBT CHALLENGE, which older releases never do
 
 
 class ClusterMode:

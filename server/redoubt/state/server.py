@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Final
 
 from mypy_extensions import mypyc_attr
 
+from redoubt.access.member_trust import MemberTrust
 from redoubt.access.users import Users
 from redoubt.command_table.gates import GATE_PUSHES, GATES_FROZEN
 from redoubt.data.knn.builder import GraphBuilder
@@ -112,6 +113,7 @@ class ServerState:
         self.tls_bytes = 0  # see redoubt.clients.connection_memory
         self.buffer_peaks = BufferPeaks()
         self.users = Users(config)
+        self.trust = MemberTrust()
         self.accounts = Accounts()
         self.abandoned_logins: set[bytes] = set()  # see redoubt.clients.early_logins
         self.blocking = BlockingState()

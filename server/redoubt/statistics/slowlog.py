@@ -77,6 +77,8 @@ def redacted(argv: list[bytes]) -> list[bytes]:
         hidden = list(range(1, len(argv)))
     elif name == b"acl" and len(argv) > 2 and argv[1].lower() == b"setuser":
         hidden = list(range(2, len(argv)))
+    elif name == b"redoubt" and len(argv) > 5 and argv[1].lower() == b"trust":
+        hidden = [5]
     elif name == b"config" and len(argv) > 3 and argv[1].lower() == b"set":
         hidden = [at + 1 for at in range(2, len(argv) - 1, 2) if argv[at].lower() in _SECRET_DIRECTIVES]
     elif name in (b"hello", b"migrate"):

@@ -69,6 +69,12 @@ def is_record_ours(seen: Observation) -> bool:
     return kept is None or isinstance(kept, Unknown) or kept.record is not None
 
 
+def working_password(view: ClusterView) -> str:
+    """Return the digest of the password that the members use, even if the record is lost."""
+    kept = view.seen.passwords
+    return kept.record.working if isinstance(kept, RecordSecret) and kept.record else _sent_by_members(view)
+
+
 def reconcile_passwords(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: float) -> None:
     """Take the next step towards the password in the Secret. `spec` has the Secret name that the user
     wrote.

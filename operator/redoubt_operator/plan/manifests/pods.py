@@ -31,15 +31,17 @@ from redoubt_operator.resource.maxmemory import maxmemory_bytes
 from redoubt_operator.resource.placement import AntiAffinity, Placement, Spread, SpreadRule
 from redoubt_operator.resource.spec import DEFAULT_IMAGE, ClusterSpec, PersistenceMode
 
-TEMPLATE: Final = 3
+TEMPLATE: Final = 4
 """Version of the Pod template. Increment the version with every change that running Pods lack.
 
 Older Pods keep running until the spec changes or a user approves this version for the cluster. Version 2
 mounts the password record instead of the user's Secret, and reports the end of the log after a crash. Version
-3 also loads the ACL users from the record at startup.
+3 also loads the ACL users from the record at startup. Version 4 passes the Pod UID, which turns on member
+authentication.
 """
 RECORD_MOUNTED: Final = 2
 USERS_MOUNTED: Final = 3
+UID_PASSED: Final = 4
 USER_ID: Final = 10001  # The image's user. Any non-root user works.
 USER_FIELDS: Final = ("runAsUser", "runAsGroup", "fsGroup")
 GRACE_PERIOD_S: Final = 30  # Half for the switchover, and the rest for the final snapshot.
@@ -221,7 +223,11 @@ def _container(spec: ClusterSpec, meta: ClusterMeta) -> dict[str, Any]:
             *("--bind-source-addr", "$(POD_IP)"),
             *("--cluster-announce-ip", "$(POD_IP)"),
         ],
-        "env": [{"name": "POD_IP", "valueFrom": {"fieldRef": {"fieldPath": "status.podIP"}}}],
+        "env": [
+            {"name": "POD_IP", "valueFrom": {"fieldRef": {"fieldPath": "status.podIP"}}},
+            {"name": "REDOUBT_POD_UID", "valueFrom": {"fieldRef": {"fieldPath": "metadata.uid"}}},
+            {"name": "REDOUBT_MEMBER_FILE", "value": "/tmp/redoubt-member.json"},
+        ],
         "ports": [
             {"name": "redis", "containerPort": names.PORT_CLIENT},
             {"name": "bus", "containerPort": names.PORT_BUS},

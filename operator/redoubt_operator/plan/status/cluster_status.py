@@ -17,6 +17,7 @@ from redoubt_operator.model.slot_migrations import MigrationJournal, format_migr
 from redoubt_operator.model.timestamps import rfc3339, seconds
 from redoubt_operator.plan.auth.auto_rotation import rotation_note
 from redoubt_operator.plan.auth.connection_secret import connection_secret_note
+from redoubt_operator.plan.auth.member_keys import members_authenticated
 from redoubt_operator.plan.backup.archive import archive_conditions, describe_archive
 from redoubt_operator.plan.config.live_config import Difference, refused_directives, unknown_directives
 from redoubt_operator.plan.config.original_values import original_values
@@ -96,6 +97,7 @@ def build_status(
         ),
         *writable(spec, view, draft),
         password_applied(spec, view, now_s),
+        *members_authenticated(view),
         *users_applied(spec, view),
         *tls_conditions(spec, seen, now_s),
         *archive_conditions(spec, view, draft),

@@ -6,7 +6,8 @@ PING, and proves that the peer was alive after that PING was sent. `BusLink.ping
 times.
 
 `Bus` decodes incoming packets for a `BusHandler` and fills in the header of outgoing messages. `Bus` makes no
-decisions about nodes.
+decisions about nodes. In an operator's cluster, a link begins with a handshake (`wire/greeting.py`), and no
+packet of an unauthenticated peer reaches the handler.
 
 Source: the Redis Cluster specification, "The cluster bus".
 """
@@ -15,6 +16,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from redoubt.access.member_handshake import BUS_PORT, Handshake
 from redoubt.clients import outbound
 from redoubt.clients.outbound import Route
 from redoubt.cluster.bus.buffers import BusBuffers
@@ -22,6 +24,7 @@ from redoubt.cluster.model.nodes import WIRE_FLAGS, BusLink, ClusterNode
 from redoubt.cluster.model.ports import dials_tls
 from redoubt.cluster.model.topology import Topology
 from redoubt.cluster.wire import messages
+from redoubt.cluster.wire.greeting import Greeting
 from redoubt.cluster.wire.messages import BadPacket, Message
 from redoubt.cluster.wire.publishing import PublishEncoder
 from redoubt.command_table.gates import GATE_LOADING
@@ -117,7 +120,7 @@ class Bus(LinkOwner):
         timeout_ms = max(self.state.config.cluster_node_timeout // DIAL_TIMEOUT_DIVISOR, DIAL_TIMEOUT_MS_MIN)
         link = BusLink(self, node, False, now_ms)
         node.link = link
-        outbound.connect(self.state, link, Route.CLUSTER, node.ip, node.bus_port, timeout_ms)
+        outbound.connect(self.state, link, Route.BUS, node.ip, node.bus_port, timeout_ms)
 
     def drop(self, node: ClusterNode) -> None:
         """Close the outbound link to a node."""
@@ -137,15 +140,64 @@ class Bus(LinkOwner):
             self.state.close(inbound)
 
     def accepted(self, peer: str, local: str, now_ms: int) -> BusLink:
-        """Create an inbound link. Close the link if too many links are unidentified."""
+        """Create an inbound link. Close a link if too many links are unidentified."""
         link = BusLink(self, None, True, now_ms)
         link.peer = peer
         link.local = local
+        state = self.state
+        if state.trust.pod_uid:
+            link.greeting = Greeting(
+                Handshake(state.trust, state.random, BUS_PORT, state.config.cluster_announce_ip)
+            )
         self.inbound[link] = None
         self._unidentified[link] = None
         if len(self._unidentified) > max(UNIDENTIFIED_LINKS_MAX, len(self.topology.nodes)):
-            self.state.close(link)
+            self._make_room(link)
         return link
+
+    def _make_room(self, new: BusLink) -> None:
+        """Close the oldest unauthenticated link, so that idle connections cannot keep a member out."""
+        victim = new
+        if self.state.trust.pod_uid:
+            victim = next(one for one in self._unidentified if not one.is_member and not one.is_closed)
+        self.state.close(victim)
+
+    def close_untrusted(self) -> None:
+        """Close the unauthenticated links of the nodes that are no longer exempt."""
+        for link in self.links():
+            node = link.node
+            if link.is_connected and node is not None and not self._is_trusted(link, node.ip):
+                self.state.close(link)
+
+    def _is_trusted(self, link: BusLink, ip: str) -> bool:
+        return link.is_member or not self.state.trust.needs_proof(ip)
+
+    def _packets(self, link: BusLink, data: bytes) -> list[bytes]:
+        """Continue the handshake, if any, and return the complete packets. Raise BadPacket."""
+        greeting = link.greeting
+        if greeting is None:
+            return link.reader.feed(data)
+        try:
+            if reply := greeting.feed(data):
+                self.state.send(link, reply)
+            if greeting.is_over and not greeting.is_proved and self.state.trust.is_enforced():
+                raise BadPacket("the link does not begin with a handshake")
+        except BadPacket:
+            self.state.trust.rejected_count += 1
+            raise
+        if not greeting.is_over:
+            return []
+        link.greeting = None
+        link.is_member = greeting.is_proved
+        return link.reader.feed(greeting.unread)
+
+    def _decode(self, link: BusLink, packet: bytes) -> Message | None:
+        """Decode a packet. An exemption applies to the announced IP, because a mesh hides the source."""
+        message = messages.decode(packet, link.is_encrypted)
+        if message is not None and not self._is_trusted(link, message.ip):
+            self.state.trust.rejected_count += 1
+            raise BadPacket("the sender is neither authenticated nor exempt")
+        return message
 
     def expire_unidentified(self, now_ms: int) -> None:
         """Close inbound links that have stayed unidentified for too long."""
@@ -232,13 +284,13 @@ class Bus(LinkOwner):
             return
         try:
             self._buffers.limit_input(link)
-            packets = link.reader.feed(data)
+            packets = self._packets(link, data)
             if link.postponed:
                 packets = link.postponed + packets
                 link.postponed = []
                 link.postponed_bytes = 0
             for packet in packets:
-                message = messages.decode(packet, link.is_encrypted)
+                message = self._decode(link, packet)
                 if message is None:
                     continue
                 self.received_count[message.kind] += 1
@@ -259,8 +311,8 @@ class Bus(LinkOwner):
         """
         node = link.node
         try:
-            for packet in link.reader.feed(data):
-                message = messages.decode(packet, link.is_encrypted)
+            for packet in self._packets(link, data):
+                message = self._decode(link, packet)
                 is_ping = message is not None and message.kind == messages.PING
                 if message is not None and is_ping and node is not None and message.sender == node.node_id:
                     self.received_count[messages.PING] += 1

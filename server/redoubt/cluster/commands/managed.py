@@ -9,9 +9,11 @@ Redis has none of these commands. See docs/development/protocol-extensions.md.
 
 from __future__ import annotations
 
+import logging
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
+from redoubt.access.member_trust import EVERY_ADDRESS
 from redoubt.clients import user_limits
 from redoubt.cluster.cluster import Cluster
 from redoubt.cluster.commands.admin import CHANGES, failover
@@ -37,7 +39,7 @@ from redoubt.command_table.gates import GATE_BUSY, GATE_DISK
 from redoubt.commands.arguments import SYNTAX_ERROR, integer
 from redoubt.data.keyspace.memory import used_memory
 from redoubt.dispatch.write_probe import write_refusal
-from redoubt.resp.replies import NO_REPLY, OK, CommandError, ErrorReply, MapReply, Reply
+from redoubt.resp.replies import NO_REPLY, OK, CommandError, ErrorReply, MapReply, Reply, SimpleString
 
 if TYPE_CHECKING:
     from redoubt.state.server import Session
@@ -49,6 +51,7 @@ VOTERS_VERSION_MAX: Final = 2**31 - 1
 BAD_VERSION: Final = b"ERR the voter list version must be a number from 1 to %d" % VOTERS_VERSION_MAX
 MASTERS_VOTE: Final = b"ERR REDOUBT VOTERS requires cluster-protocol no"
 NOT_MASTER: Final = ErrorReply(b"ERR this node is not a master that owns slots")
+log = logging.getLogger("redoubt")
 
 container("REDOUBT", group=CLUSTER, since="7.2.0", summary="Manage node roles in managed mode.")
 
@@ -131,6 +134,7 @@ def status_pairs(cluster: Cluster, now_ms: int) -> list[tuple[str, str | int]]:
         *cluster.state.search.build_status(),
         *replication.synchronous.status(),
         *cluster.state.sites.status(),
+        *cluster.state.trust.status(),
     ]
 
 
@@ -166,7 +170,9 @@ def reserve(ctx: Session, argv: list[bytes]) -> Reply:
     ctx.introduction.claims_reserve = True
     ctx.cluster_mode.knows_redoubt = True
     user_limits.follow_login(ctx)
-    return OK
+    trust = ctx.state.trust
+    # The operator and the backup tools check these names before they send a password.
+    return SimpleString(f"OK {trust.pod_uid} {trust.cluster_id or '-'}".encode()) if trust.pod_uid else OK
 
 
 @command(
@@ -229,7 +235,14 @@ def accept_data_loss(ctx: Session, argv: list[bytes]) -> Reply:
 )
 def lease(ctx: Session, argv: list[bytes]) -> Reply:
     cluster = _managed_cluster(ctx)
-    answer = cluster.role.raise_lease(integer(argv[2]))
+    transitions, trust = integer(argv[2]), ctx.state.trust
+    is_new_leader = transitions > cluster.topology.lease_transitions
+    if trust.pod_uid and is_new_leader and not ctx.introduction.checks_identity:
+        # After a rollback, the operator creates Pods without a key. Refusing them would split the cluster.
+        log.warning("Member authentication is off, because an older operator has taken over")
+        trust.exempt_ips = [EVERY_ADDRESS]
+        ctx.state.request(trust.save_effect())
+    answer = cluster.role.raise_lease(transitions)
     cluster.settle(ctx.state.now_ms)
     return answer
 

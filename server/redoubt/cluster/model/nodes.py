@@ -11,6 +11,7 @@ from typing import Final
 
 from redoubt.cluster.slots import count
 from redoubt.cluster.wire.framing import PacketReader
+from redoubt.cluster.wire.greeting import Greeting
 from redoubt.interfaces import LANE_BUS, Link, LinkOwner
 
 # Node flags, with their values on the bus.
@@ -152,6 +153,7 @@ class BusLink(Link):
         self.is_inbound = is_inbound
         self.is_connected = is_inbound
         self.created_ms = now_ms
+        self.greeting: Greeting | None = None  # set until the handshake of an inbound link ends
         self.reader = PacketReader()
         self.pings_sent_ms: list[int] = []
         self.pongs_received = 0
