@@ -36,7 +36,7 @@ from devcluster.workloads.cluster_writer import ClusterWriter
 from devcluster.workloads.dataset import Dataset
 
 RELEASED: Final = "8f977e9"
-RELEASES: Final = (RELEASED, "e5de73c", "9e8ae098", "8f9ceaa5")
+RELEASES: Final = (RELEASED, "e5de73c", "9e8ae098", "8f9ceaa5", "f43a8b27")
 RELEASED_IMAGE: Final = f"redoubt-server:{commits.TAG}{RELEASED}"
 RELEASED_FAULT: Final = "BusyLoadingError: Redoubt is waiting for its role"
 SHARDS: Final = (2, 3)
@@ -125,6 +125,7 @@ class UpgradeScenario:
         self._settle()
         if before & self._pods():
             self.errors.append("some servers were not upgraded")
+        self._wait_until_authenticated()
 
     def _roll_back(self) -> None:
         before = self._pods()
@@ -134,6 +135,15 @@ class UpgradeScenario:
         self._settle()
         if not self._pods() < before:
             self.errors.append("an operator restarted Pods when it took over")
+        self._wait_until_authenticated()
+
+    def _wait_until_authenticated(self) -> None:
+        deployment = self._deployment
+        deployment.wait_until(
+            lambda: deployment.condition("MembersAuthenticated") == "True",
+            STEP_LIMIT_S,
+            "the members authenticate",
+        )
 
     def _install(self, manifests: Path) -> None:
         """Install the CRD and operator of a version, unless they are already installed."""

@@ -197,6 +197,7 @@ class Leadership:
             server_image=settings.server_image,
             secret_watch=self._secret_watch,
             operator_image=settings.backup_image,
+            installation=election.installation,
         )
         recorder = Recorder(kube, settings.identity)
         self._backups = BackupController(

@@ -2778,6 +2778,20 @@ spec:
                   unidentifiedUntil:
                     type: string
                     description: Latest time that timelines without a source identity may cover.
+              identity:
+                type: object
+                description: Whether the cluster is an original or a restored copy.
+                properties:
+                  uid:
+                    type: string
+                    description: UID of the resource to which these fields apply.
+                  installation:
+                    type: string
+                    description: UID of the operator's Lease at the first reconcile.
+                  copiedFrom:
+                    type: string
+                    description: '`NAMESPACE/INSTALLATION` of the original, or `unknown`. Present only
+                      in a copy.'
               openSlots:
                 type: array
                 description: Slots that a manual `CLUSTER SETSLOT` left in the importing or migrating
@@ -6150,6 +6164,20 @@ spec:
                   unidentifiedUntil:
                     type: string
                     description: Latest time that timelines without a source identity may cover.
+              identity:
+                type: object
+                description: Whether the cluster is an original or a restored copy.
+                properties:
+                  uid:
+                    type: string
+                    description: UID of the resource to which these fields apply.
+                  installation:
+                    type: string
+                    description: UID of the operator's Lease at the first reconcile.
+                  copiedFrom:
+                    type: string
+                    description: '`NAMESPACE/INSTALLATION` of the original, or `unknown`. Present only
+                      in a copy.'
               openSlots:
                 type: array
                 description: Slots that a manual `CLUSTER SETSLOT` left in the importing or migrating

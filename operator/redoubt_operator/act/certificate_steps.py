@@ -13,8 +13,8 @@ from redoubt_operator.kube.client import Kube
 from redoubt_operator.kube.errors import ApiError
 from redoubt_operator.kube.resources import SECRETS
 from redoubt_operator.model import names
-from redoubt_operator.model.actions import RestoreCa, RetainCa, SignAuthority, StoreCertificate
 from redoubt_operator.model.certificate import CA_BUNDLE, CERTIFICATE, KEY
+from redoubt_operator.model.certificate_actions import RestoreCa, RetainCa, SignAuthority, StoreCertificate
 from redoubt_operator.model.observation import ClusterMeta, Manifest
 from redoubt_operator.model.timestamps import rfc3339_micro
 from redoubt_operator.plan.manifests import objects

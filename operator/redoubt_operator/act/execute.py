@@ -74,16 +74,18 @@ from redoubt_operator.model.actions import (
     RecordEvent,
     ReplacePassword,
     ResizePod,
-    RestoreCa,
-    RestoreCertificate,
-    RetainCa,
     SetConfig,
     SetPasswords,
     SetUser,
-    SignAuthority,
-    StoreCertificate,
     StorePasswords,
     TrustMembers,
+)
+from redoubt_operator.model.certificate_actions import (
+    RestoreCa,
+    RestoreCertificate,
+    RetainCa,
+    SignAuthority,
+    StoreCertificate,
 )
 from redoubt_operator.model.lanes import Lane, lane_of
 from redoubt_operator.model.names import (

@@ -30,6 +30,7 @@ from redoubt_operator.model.password_record import (
     PasswordState,
     render_record_secret,
 )
+from redoubt_operator.plan.core.origin import recorded_home
 from redoubt_operator.plan.manifests import objects
 from redoubt_operator.plan.manifests.startup_config import startup_config
 from redoubt_operator.resource import sites
@@ -155,4 +156,6 @@ def _rendered(
     owner = None if outlives_cluster else objects.owner_reference(seen.meta)
     secret = render_record_secret(seen.meta.name, seen.meta.namespace, owner, record, keyring)
     secret["data"][names.START_KEY] = secret_value(startup_config(record))
+    if home := recorded_home(seen):
+        secret["metadata"]["annotations"] = {names.ANNOTATION_HOME: home}
     return secret

@@ -8,6 +8,9 @@ import hmac
 from typing import Final
 
 FINGERPRINT_LENGTH: Final = 16
+# Together with a dash, as long as the longest name of a schedule.
+SCHEDULE_LENGTH_KEPT: Final = 33
+SUFFIX_LENGTH: Final = 6
 
 
 def member_key(uid: str, password: str) -> str:
@@ -23,6 +26,11 @@ def key_id(uid: str, password_digest: str) -> str:
 def cluster_id(namespace: str, uid: str) -> str:
     """Return the name that members show to any client. The name must not reveal the UID."""
     return f"{namespace}/{fingerprint(uid)}"
+
+
+def copy_prefix(schedule: str, uid: str) -> str:
+    """Return what replaces a schedule's name in the backups of a copy, which shares the original's store."""
+    return f"{schedule[:SCHEDULE_LENGTH_KEPT]}-{fingerprint(f'{uid} {schedule}')[:SUFFIX_LENGTH]}"
 
 
 def fingerprint(text: str) -> str:

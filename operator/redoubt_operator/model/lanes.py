@@ -26,15 +26,17 @@ from redoubt_operator.model.actions import (
     RecordEvent,
     ReplacePassword,
     ResizePod,
+    SetPasswords,
+    SetUser,
+    StorePasswords,
+    TrustMembers,
+)
+from redoubt_operator.model.certificate_actions import (
     RestoreCa,
     RestoreCertificate,
     RetainCa,
-    SetPasswords,
-    SetUser,
     SignAuthority,
     StoreCertificate,
-    StorePasswords,
-    TrustMembers,
 )
 
 Lane: TypeAlias = tuple[Literal["objects", "servers", "passwords", "events"], int | str | None]

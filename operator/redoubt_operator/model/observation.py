@@ -72,6 +72,8 @@ class ClusterMeta:
     """The operator's own image, which backup and restore Pods run."""
     cluster_domain: str | None = None
     """`spec.network.clusterDomain`, which overrides the detected domain."""
+    installation: str = ""
+    """The UID of the operator's Lease, which differs in every Kubernetes cluster."""
 
 
 class ContainerState(StrEnum):

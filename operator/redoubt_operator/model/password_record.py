@@ -25,6 +25,7 @@ from redoubt_operator.model import names
 from redoubt_operator.model.keyring import Keyring, digest_of, secret_value
 
 RECORD_KEY: Final = "record"
+HOME_LENGTH_MAX: Final = 100  # A namespace and a UID.
 
 
 class PasswordState(StrEnum):
@@ -148,6 +149,8 @@ class RecordSecret:
     """None if the Secret belongs to another owner or cannot be parsed."""
     startup_digest: str = ""
     """The digest of the servers' startup configuration, or empty if the Secret has none."""
+    home: str = ""
+    """Where the cluster was first created (plan/core/origin.py). Empty if an older operator wrote it."""
 
 
 def read_record_secret(manifest: Mapping[str, Any], cluster: str, keyring: Keyring) -> RecordSecret:
@@ -163,7 +166,8 @@ def read_record_secret(manifest: Mapping[str, Any], cluster: str, keyring: Keyri
     record = _read_record(data, keyring) if is_ours else None
     startup_digest = base64.b64decode(data.get(names.START_KEY, "")).decode(errors="replace")
     version, owner_uid = metadata.get("resourceVersion", ""), owners[0].get("uid", "")
-    return RecordSecret(version, owner_uid, record, digest_of(startup_digest))
+    home = (metadata.get("annotations") or {}).get(names.ANNOTATION_HOME, "")[:HOME_LENGTH_MAX]
+    return RecordSecret(version, owner_uid, record, digest_of(startup_digest), home)
 
 
 def _read_record(data: Mapping[str, str], keyring: Keyring) -> PasswordRecord | None:

@@ -112,6 +112,7 @@ class Observer:
         server_image: str = DEFAULT_IMAGE,
         secret_watch: SecretWatch | None = None,
         operator_image: str = "",
+        installation: str = "",
     ) -> None:
         self._kube = kube
         self._pool = pool
@@ -119,6 +120,7 @@ class Observer:
         self._nodes = NodeReader(kube, watch_nodes=watch_nodes)
         self._server_image = server_image
         self._operator_image = operator_image
+        self._installation = installation
         self._secret_watch = secret_watch
         self.certificates = CertificateReader(kube, or_unknown)
         self._passwords = PasswordReader()
@@ -229,7 +231,9 @@ class Observer:
 
     def _meta(self, manifest: Json, spec: ClusterSpec | InvalidSpec) -> ClusterMeta:
         domain = None if isinstance(spec, InvalidSpec) else spec.network.cluster_domain
-        meta = replace(projection.cluster_meta(manifest), cluster_domain=domain)
+        meta = replace(
+            projection.cluster_meta(manifest), cluster_domain=domain, installation=self._installation
+        )
         return replace(meta, server_image=self._server_image, operator_image=self._operator_image)
 
     def _watch_secrets(

@@ -37,6 +37,7 @@ from redoubt_operator.plan.copies.ledger import record_discarded_writes
 from redoubt_operator.plan.copies.newer_copy import prefer_newer_copy
 from redoubt_operator.plan.copies.report import report_deleted_volumes
 from redoubt_operator.plan.core.draft import WAITING_S, Draft
+from redoubt_operator.plan.core.origin import may_replace_original, without_sites_of_original
 from redoubt_operator.plan.core.view import ClusterView, Shard
 from redoubt_operator.plan.core.view_builder import build_view
 from redoubt_operator.plan.durability.blockers import report_blocked_master
@@ -123,13 +124,14 @@ def plan(
     if isinstance(seen.pods, Unknown) or isinstance(seen.claims, Unknown):
         return Plan((), None, WAITING_S)
     step = next_topology_step(spec, seen, seen.claims)
-    spec = step.spec
+    spec = without_sites_of_original(step.spec, seen)
     user_spec, spec = spec, with_autoscaled_size(spec, seen)
     spec = with_bootstrap_access(spec, seen)
     effective = with_tls_phase(with_mounted_secret(spec, seen), seen, seen.pods, now_s)
     view = build_view(effective, seen, seen.pods, seen.claims)
     draft = Draft(restore=bootstrap_status(spec, seen), ends_voting=step.ends_voting)
     report_bad_references(user_spec, draft)
+    draft.keeps_site_term = step.spec.sites is not None and may_replace_original(seen)
     view = with_maintenance_window(effective, view, draft, now_s)
     working = last_working_spec(user_spec, effective, view, origin.text)
     view = with_member_move(effective, view, now_s)

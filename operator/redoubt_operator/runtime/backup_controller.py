@@ -33,6 +33,7 @@ from redoubt_operator.observe.job_pods import progress_of, with_warning
 from redoubt_operator.plan.backup.backups import Source, Step, next_step, refused_step
 from redoubt_operator.plan.backup.schedules import expired_backups, is_current, next_schedule_step, overdue_s
 from redoubt_operator.plan.core.jobs import Phase, read_job_status
+from redoubt_operator.plan.core.origin import is_copy_by_status
 from redoubt_operator.plan.manifests.job_resources import with_observed_size
 from redoubt_operator.resource.backup import BackupSpec, ScheduleSpec, check_schedule
 from redoubt_operator.resource.parsing import read_object
@@ -166,7 +167,14 @@ class BackupController:
         has_cluster = not isinstance(spec, InvalidSpec) and await self._has_cluster(
             schedule["metadata"]["namespace"], spec.backup.cluster_name
         )
-        step = next_schedule_step(schedule, spec, backups, time.time(), has_cluster=has_cluster)
+        now_s = time.time()
+        step = next_schedule_step(schedule, spec, backups, now_s, has_cluster=has_cluster)
+        if step.create is not None and not isinstance(spec, InvalidSpec):
+            cluster = await self._kube.get(
+                CLUSTERS, schedule["metadata"]["namespace"], spec.backup.cluster_name
+            )
+            if cluster is not None and is_copy_by_status(cluster) is not False:
+                step = next_schedule_step(schedule, spec, backups, now_s, copy_uid=cluster["metadata"]["uid"])
         if step.create is not None:
             await self._kube.create(step.create)
         for one in step.delete:
@@ -247,7 +255,10 @@ class BackupController:
         ready = [one.ip for one in members if one.is_ready and one.container.state is ContainerState.RUNNING]
         if not ready:
             return Source(missing=f"No Pod of RedoubtCluster {cluster} is ready.")
-        return Source(with_observed_size(spec, members), min(ready))
+        is_copy = is_copy_by_status(manifest)
+        if is_copy is None:
+            return Source(missing=f"RedoubtCluster {cluster} has not been reconciled yet.")
+        return Source(with_observed_size(spec, members), min(ready), "", manifest["metadata"]["uid"], is_copy)
 
 
 def replaced_by(backup: Json, schedule: Json | None, backups: list[Json], now_s: float) -> tuple[str, ...]:

@@ -46,6 +46,7 @@ class Record:
     acquired_at: str = ""
     renewed_at: str = ""
     version: str = ""
+    uid: str = ""
 
 
 class Step(Enum):
@@ -124,6 +125,11 @@ class Election:
     def holder(self) -> str:
         """The last observed holder of the Lease, or an empty string."""
         return self._record.holder
+
+    @property
+    def installation(self) -> str:
+        """The UID of the Lease, which outlives an uninstallation and which no restore reproduces."""
+        return self._record.uid
 
     @property
     def can_lead(self) -> bool:
@@ -254,6 +260,7 @@ def record_of(lease: Json) -> Record:
         acquired_at=spec.get("acquireTime") or "",
         renewed_at=spec.get("renewTime") or "",
         version=lease["metadata"]["resourceVersion"],
+        uid=lease["metadata"].get("uid", ""),
     )
 
 

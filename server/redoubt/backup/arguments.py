@@ -8,6 +8,7 @@ from __future__ import annotations
 import argparse
 from typing import Any, Final
 
+from redoubt.backup.archive.ownership import NO_OWNER, Owner, parse_owner
 from redoubt.backup.stores.buckets import TIMEOUT_S
 from redoubt.backup.times import parse_duration, parse_time
 from redoubt.persist.codec.formats import FORMATS, NEWEST
@@ -66,7 +67,7 @@ def _add_create(verbs: Any) -> None:
     add("--verify", action="store_true", help="verify the new backup, as `redoubt-backup verify` does")
     about = "delete this backup after the new one is complete (repeatable)"
     add("--replaces", action="append", metavar="NAME", help=about)
-    add_login(verb)
+    _add_source_login(verb)
 
 
 def _add_archive(verbs: Any) -> None:
@@ -91,6 +92,14 @@ def _add_archive(verbs: Any) -> None:
     add("--source", dest="identity", type=_identity, default="", metavar="NAME", help=about)
     about = "also apply the retention to timelines of older releases, which have no source identity"
     add("--prune-unidentified", action="store_true", help=about)
+    about = "resume and prune only the timelines of this owner, whose source was created at that Unix time"
+    add("--owner", type=_owner, default=NO_OWNER, metavar="NAME.TIME", help=about)
+    _add_source_login(verb)
+
+
+def _add_source_login(verb: argparse.ArgumentParser) -> None:
+    about = "refuse servers that an operator manages as another cluster"
+    verb.add_argument("--cluster-id", default="", metavar="ID", help=about)
     add_login(verb)
 
 
@@ -162,6 +171,13 @@ def _identity(word: str) -> str:
         )
         raise argparse.ArgumentTypeError(text)
     return word
+
+
+def _owner(word: str) -> Owner:
+    owner = parse_owner(word)
+    if not owner.name:
+        raise argparse.ArgumentTypeError("expected a name and a Unix time, such as east.1767225600")
+    return owner
 
 
 def _time(word: str) -> int:

@@ -15,6 +15,7 @@ import os
 import signal
 import sys
 from collections.abc import Callable, Mapping
+from dataclasses import replace
 from functools import partial
 from typing import Any, Final
 
@@ -78,7 +79,8 @@ def _create(args: argparse.Namespace, environment: Mapping[str, str]) -> Outcome
     identity = _identity(args) if args.verify else None
     request = create.BackupRequest(args.name or "", args.id, args.bandwidth, recipient)
     store, progress = _store(args, environment), _progress(args)
-    made = create.create(store, login_of(args, environment), args.source, request, progress)
+    login = replace(login_of(args, environment), cluster_id=args.cluster_id)
+    made = create.create(store, login, args.source, request, progress)
     found = summary(made)
     if args.verify:
         with interruptible():
@@ -136,7 +138,7 @@ def _verify(args: argparse.Namespace, environment: Mapping[str, str]) -> Outcome
 
 def _archive(args: argparse.Namespace, environment: Mapping[str, str]) -> Outcome:
     addresses = [address.strip() for address in args.source.split(",")]
-    login = login_of(args, environment)
+    login = replace(login_of(args, environment), cluster_id=args.cluster_id)
     for address in addresses:
         node_at(login, address, Reason.INVALID_OPTIONS)
     settings = Settings(
@@ -148,6 +150,7 @@ def _archive(args: argparse.Namespace, environment: Mapping[str, str]) -> Outcom
         args.retention or args.keep * args.base_backup_interval,
         args.prune_unidentified,
         read_recipient(args.key) if args.key else None,
+        args.owner,
     )
     archiver = Archiver(_store(args, environment), settings, create.log)
 

@@ -25,6 +25,7 @@ class ConnectionOptions:
     protocol: int = 0  # 2 or 3 if the user chose a RESP version.
     cluster: bool = False  # Follow MOVED and ASK redirections.
     reserved: bool = False  # Ask for a reserved connection, which a server at maxclients still accepts.
+    cluster_id: str = ""  # The transfer tools refuse a server that names another cluster.
     tls: bool = False
     tls_name: str = ""
     ca_file: str = ""

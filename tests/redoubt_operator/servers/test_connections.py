@@ -155,3 +155,18 @@ def test_secrets_are_redacted_from_an_error_that_quotes_the_command() -> None:
             links.close()
 
     run(scenario())
+
+
+def test_a_server_in_another_pod_gets_no_password() -> None:
+    async def scenario() -> None:
+        async with server() as fake:
+            fake.replies["REDOUBT RESERVE"] = SimpleString(b"OK uid-2 drill/id")
+            fake.replies["REDOUBT CHALLENGE"] = SimpleString(b"nonce")
+            pool = ConnectionPool(lambda _: None)
+            with pytest.raises(ConnectionFailed, match="another Pod"):
+                await pool.get(address(fake.ip), [PASSWORD])
+            assert fake.commands == []
+            assert (await pool.get(address(fake.ip, "uid-2"), [PASSWORD])).password == PASSWORD
+            pool.close()
+
+    run(scenario())

@@ -43,6 +43,7 @@ from redoubt_operator.plan.auth.internal_users import (
 )
 from redoubt_operator.plan.auth.users import reconcile_users, record_users
 from redoubt_operator.plan.core.draft import SOON_S, WAITING_S, Blocker, Draft, target
+from redoubt_operator.plan.core.origin import recorded_home
 from redoubt_operator.plan.core.view import ClusterView, Server, ServerState
 from redoubt_operator.plan.manifests import objects
 from redoubt_operator.plan.manifests.pods import RECORD_MOUNTED
@@ -265,6 +266,8 @@ def _advance_record(
         after = replace(after, is_nopass=is_nopass)
     if kept.startup_digest != digest_of(startup_config(after)):
         because = because or "Updating the ACL users that the servers load at startup."
+    if kept.home != recorded_home(view.seen):
+        because = because or "Recording where the cluster runs, so that a restored copy is recognized."
     if because:
         draft.do(StorePasswords(after, kept.resource_version, objects.retains_secrets(spec), because))
     elif not record.next and members.send(record.working):

@@ -31,6 +31,7 @@ from redoubt_operator.plan.core.jobs import (
     read_job_status,
     with_last_refusal,
 )
+from redoubt_operator.plan.core.origin import first_installation
 from redoubt_operator.plan.core.view import ClusterView
 from redoubt_operator.plan.manifests.job_pods import archive_pod
 from redoubt_operator.resource.archive import Archive, source_identity
@@ -96,11 +97,12 @@ def _track_pod(spec: ClusterSpec, view: ClusterView, draft: Draft, before: JobSt
     assert archive is not None and not isinstance(work, Unknown)
     masters = [shard.master for shard in view.shards]
     members = sorted(one.pod.ip for one in view.servers if one.pod.is_ready or one in masters)
-    meta = seen.meta
+    meta, installation = seen.meta, first_installation(seen)
+    owner = installation and f"{installation}.{int(meta.created_at_s)}"
 
     def pod(attempt: int) -> Mapping[str, Any]:
         about = (meta.name, meta.uid, meta.namespace, spec, archive)
-        return archive_pod(*about, members, attempt, meta.operator_image)
+        return archive_pod(*about, members, attempt, meta.operator_image, owner)
 
     if work is not None and (why := _why_replace(work, pod(0), view, now_s)):
         _delete_pod(work, why, draft)

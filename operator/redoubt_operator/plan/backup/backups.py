@@ -9,6 +9,8 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from redoubt_operator.model.condition_type import Condition
+from redoubt_operator.model.identity import copy_prefix
+from redoubt_operator.model.names import LABEL_SCHEDULE
 from redoubt_operator.model.observation import JobPod, Manifest
 from redoubt_operator.model.timestamps import rfc3339
 from redoubt_operator.plan.core.jobs import (
@@ -51,6 +53,8 @@ class Source:
     """Address of a ready member."""
     missing: str = ""
     """Explains why no member is ready."""
+    uid: str = ""
+    is_copy: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,6 +81,15 @@ def next_step(
     """Return the next step of a backup. `progress` is the running Pod's own progress report."""
     meta, before = resource["metadata"], resource.get("status") or {}
     journal = _with_full_message(read_job_status(before), before)
+    if source.is_copy and (schedule := (meta.get("labels") or {}).get(LABEL_SCHEDULE)):
+        prefix = copy_prefix(schedule, source.uid)
+        replaces = tuple(name for name in replaces if name.startswith(prefix))
+        if not meta["name"].startswith(prefix):
+            message = (
+                "This backup belongs to the original of this restored cluster, so it does not run again."
+            )
+            copied = JobStatus(Phase.FAILED, reason="BackupExists", message=message)
+            return Step(_status(resource, copied, spec, {}, now_s))
     if isinstance(spec, InvalidSpec):
         wrong = JobStatus(Phase.FAILED, reason="InvalidSpec", message="; ".join(spec.messages))
         return Step(_status(resource, wrong, spec, {}, now_s))
@@ -105,6 +118,7 @@ def next_step(
             after.attempts,
             image,
             replaces,
+            source.uid,
         )
     delete = work if pod_action is PodAction.DELETE else None
     if after.is_over and work is None:

@@ -12,6 +12,7 @@ from zoneinfo import ZoneInfo
 
 from redoubt_operator.model import names
 from redoubt_operator.model.condition_type import Condition
+from redoubt_operator.model.identity import copy_prefix
 from redoubt_operator.model.observation import Manifest
 from redoubt_operator.model.timestamps import rfc3339, seconds
 from redoubt_operator.plan.backup.backups import render_backup_conditions
@@ -44,8 +45,12 @@ def next_schedule_step(
     now_s: float,
     *,
     has_cluster: bool = True,
+    copy_uid: str = "",
 ) -> ScheduleStep:
-    """Return the next step of a schedule. `backups` are the RedoubtBackups that the schedule created."""
+    """Return the next step of a schedule. `backups` are the RedoubtBackups that the schedule created.
+
+    `copy_uid` is the UID of the cluster if that may be a restored copy.
+    """
     before = resource.get("status") or {}
     if isinstance(spec, InvalidSpec):
         return ScheduleStep(
@@ -59,7 +64,7 @@ def next_schedule_step(
     fields: dict[str, Any] = {"nextAt": rfc3339(next_s)} if next_s and not spec.suspend else {}
     create = None
     if due_s and has_cluster and not spec.suspend and not running:
-        create = _backup(resource, due_s)
+        create = _backup(resource, due_s, copy_uid)
         fields["lastScheduledAt"] = rfc3339(due_s)
     done = [one for one in backups if (one.get("status") or {}).get("phase") == Phase.COMPLETE]
     if done:
@@ -136,15 +141,16 @@ def obsolete_resources(spec: ScheduleSpec, backups: Sequence[Manifest], now_s: f
     )
 
 
-def _backup(schedule: Manifest, due_s: float) -> Manifest:
+def _backup(schedule: Manifest, due_s: float, copy_uid: str) -> Manifest:
     """Build the RedoubtBackup for a scheduled time."""
     meta = schedule["metadata"]
+    prefix = copy_prefix(meta["name"], copy_uid) if copy_uid else meta["name"]
     moment = datetime.fromtimestamp(due_s, UTC).strftime("%Y%m%d-%H%M%S")
     return {
         "apiVersion": names.API_VERSION,
         "kind": names.BACKUP_KIND,
         "metadata": {
-            "name": f"{meta['name']}-{moment}",
+            "name": f"{prefix}-{moment}",
             "namespace": meta["namespace"],
             "labels": {names.LABEL_SCHEDULE: meta["name"], names.LABEL_MANAGED_BY: names.FIELD_MANAGER},
         },

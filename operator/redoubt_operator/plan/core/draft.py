@@ -58,6 +58,7 @@ class Draft:
     open_slots: tuple[Mapping[str, Any], ...] = ()  # status.openSlots
     member_moves: list[Mapping[str, Any]] | None = None  # status.memberMoves. None: unchanged.
     users: UserReport | None = None  # The decisions about RedoubtUsers.
+    keeps_site_term: bool = False  # A copy that may yet replace its original must not leave the group.
     ends_voting: bool = False  # The members must stop electing by voter list.
     restore: JobStatus | None = None  # The bootstrap job. None: the cluster starts empty.
     is_planning: bool = False  # The next reconcile must fetch slot statistics.

@@ -12,6 +12,7 @@ from typing import Any, Final
 
 from redoubt_operator.model import names
 from redoubt_operator.model.certificate import CA_BUNDLE, CERTIFICATE, KEY
+from redoubt_operator.model.identity import cluster_id
 from redoubt_operator.model.observation import Manifest
 from redoubt_operator.plan.manifests.job_resources import size_job_pod
 from redoubt_operator.plan.manifests.objects import AUTH_PATH, TLS_PATH
@@ -37,6 +38,8 @@ TOKEN_AUDIENCE: Final = "sts.amazonaws.com"
 CREDENTIALS_PATH: Final = "/etc/redoubt-store-credentials"
 GKE_METADATA_HOST: Final = "metadata.google.internal"
 AZURE_IDENTITY_LABEL: Final = "azure.workload.identity/use"
+# The arguments of a restored job Pod would name the Pod IPs of the original cluster.
+VELERO_EXCLUDE_LABEL: Final = "velero.io/exclude-from-backup"
 GRACE_PERIOD_S: Final = 10
 
 
@@ -79,6 +82,7 @@ def backup_pod(
     attempt: int,
     image: str,
     replaces: tuple[str, ...],
+    cluster_uid: str = "",
 ) -> Manifest:
     """Build a backup Pod. `source` is a member's address, and `replaces` names the backups to delete."""
     builder = PodBuilder("create")
@@ -88,6 +92,8 @@ def backup_pod(
     if spec.verify is Verification.RESTORE:
         builder.arguments.append("--verify")
     builder.arguments += [word for name in replaces for word in ("--replaces", name)]
+    if cluster_uid:
+        _expect_cluster(builder, cluster_uid)
     _use_store(builder, spec.store, spec.encryption_secret_name)
     _use_cluster_credentials(builder, spec.cluster_name, cluster, names.MEMBER_USER)
     owner = _owner(names.BACKUP_KIND, backup, uid)
@@ -105,6 +111,7 @@ def archive_pod(
     sources: Sequence[str],
     attempt: int,
     image: str,
+    timeline_owner: str = "",
 ) -> Manifest:
     """Build the Pod that archives a cluster's writes. `sources` are addresses of members.
 
@@ -118,6 +125,9 @@ def archive_pod(
         builder.arguments += ["--retention", str(archive.retention_s)]
     if archive.prune_unidentified:
         builder.arguments.append("--prune-unidentified")
+    if timeline_owner:
+        builder.arguments += ["--owner", timeline_owner]
+    _expect_cluster(builder, uid)
     _use_store(builder, archive.store, archive.encryption_secret_name)
     _use_cluster_credentials(builder, name, cluster, names.MEMBER_USER)
     owner = _owner(names.KIND, name, uid)
@@ -188,6 +198,13 @@ def migration_pod(
     pod = _pod(names.restore_pod_name(name), namespace, owner, builder, cluster, attempt, image)
     size_job_pod(pod, cluster)
     return pod
+
+
+def _expect_cluster(builder: PodBuilder, uid: str) -> None:
+    """Refuse the servers of other clusters. A copy of this Pod in another namespace accepts no server."""
+    namespace = {"fieldRef": {"fieldPath": "metadata.namespace"}}
+    builder.environment.append({"name": "REDOUBT_NAMESPACE", "valueFrom": namespace})
+    builder.arguments += ["--cluster-id", cluster_id("$(REDOUBT_NAMESPACE)", uid)]
 
 
 def _use_source_tls(builder: PodBuilder, tls: SourceTls) -> None:
@@ -333,6 +350,7 @@ def _pod(
             "labels": {
                 **template.labels,
                 **builder.labels,
+                VELERO_EXCLUDE_LABEL: "true",
                 names.LABEL_APP: names.BACKUP_APP,
                 names.LABEL_INSTANCE: owner["name"],
                 names.LABEL_MANAGED_BY: names.FIELD_MANAGER,

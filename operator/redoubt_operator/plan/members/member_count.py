@@ -97,7 +97,7 @@ def is_outdated(view: ClusterView, server: Server) -> bool:
     if server.pod.revision != view.revision and server.pod.name not in view.pods_resizable:
         return True
     approved = view.seen.meta.annotations.get(names.ANNOTATION_APPROVED_TEMPLATE, "").strip()
-    return server.pod.template < pods.TEMPLATE and approved == str(pods.TEMPLATE)
+    return approved in map(str, range(server.pod.template + 1, pods.TEMPLATE + 1))
 
 
 def is_resize_refused(view: ClusterView, server: Server) -> bool:

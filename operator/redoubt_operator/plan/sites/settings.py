@@ -38,7 +38,8 @@ class _Credentials:
 def configure_sites(spec: ClusterSpec, view: ClusterView, draft: Draft) -> None:
     """Send each member the directives that differ."""
     if spec.sites is None:
-        _leave(view, draft)
+        if not draft.keeps_site_term:
+            _leave(view, draft)
         return
     _report_unsupported(view, draft)
     credentials = _credentials(spec, spec.sites, view, draft)
@@ -161,7 +162,9 @@ def _leave(view: ClusterView, draft: Draft) -> None:
             if master is None or server.status is None or not server.status.site_name:
                 continue
             if server is shard.master or not master.site_name:
-                because = f"Pod {server.pod.name} leaves its group of sites, because spec.sites was removed."
+                because = (
+                    f"Pod {server.pod.name} leaves its group of sites, because spec.sites no longer applies."
+                )
                 draft.do(SetConfig(target(server), _CLEARED, because, shard.index))
                 draft.do(LeaveSite(target(server), because, shard.index))
 

@@ -16,8 +16,8 @@ from typing import Final
 
 from redoubt_operator.certificates.host_names import address_names, lacks_domain, lacks_names
 from redoubt_operator.model import names
-from redoubt_operator.model.actions import RestoreCertificate, SignAuthority, StoreCertificate
 from redoubt_operator.model.certificate import Certificate, format_time
+from redoubt_operator.model.certificate_actions import RestoreCertificate, SignAuthority, StoreCertificate
 from redoubt_operator.model.condition_type import Condition
 from redoubt_operator.model.conditions import CertificateExpires, TLSApplied
 from redoubt_operator.model.issuance import Issuance

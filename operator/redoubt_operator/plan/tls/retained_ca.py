@@ -4,8 +4,8 @@ Kubernetes deletes `<cluster>-ca` with the cluster, so the operator keeps an own
 must keep its owner, because an older operator would treat an ownerless CA as foreign after a rollback.
 """
 
-from redoubt_operator.model.actions import RestoreCa, RetainCa
 from redoubt_operator.model.certificate import RetainedCa
+from redoubt_operator.model.certificate_actions import RestoreCa, RetainCa
 from redoubt_operator.model.observation import Certificates, ClusterMeta, Unknown
 from redoubt_operator.plan.core.draft import UNHURRIED_S, WAITING_S, Draft
 from redoubt_operator.plan.manifests.objects import retains_secrets

@@ -50,6 +50,7 @@ def status_schema() -> Schema:
             "archive": _archive_schema(),
             "archivedUntil": text("Newest recoverable time in the archive. Updated once a minute."),
             "recoverable": _recoverable_schema(),
+            "identity": _identity_schema(),
             "openSlots": _open_slots_schema(),
             "lastRebalance": _last_rebalance_schema(),
             "autoscaling": _autoscaling_schema(),
@@ -319,6 +320,20 @@ def _open_slots_schema() -> Schema:
         "type": "array",
         "description": ("Slots that a manual `CLUSTER SETSLOT` left in the importing or migrating state."),
         "items": row,
+    }
+
+
+def _identity_schema() -> Schema:
+    return {
+        "type": "object",
+        "description": "Whether the cluster is an original or a restored copy.",
+        "properties": {
+            "uid": text("UID of the resource to which these fields apply."),
+            "installation": text("UID of the operator's Lease at the first reconcile."),
+            "copiedFrom": text(
+                "`NAMESPACE/INSTALLATION` of the original, or `unknown`. Present only in a copy."
+            ),
+        },
     }
 
 

@@ -14,12 +14,14 @@ from typing import Any, Final
 from redoubt.backup.archive import retention
 from redoubt.backup.archive.discovery import LastSeen
 from redoubt.backup.archive.inventory import timeline_of, timelines
+from redoubt.backup.archive.ownership import owned_by
 from redoubt.backup.archive.probe import now
 from redoubt.backup.archive.ranges import Range, as_json, merged, whole_seconds
 from redoubt.backup.archive.resumption import Resumption, resumption_of
 from redoubt.backup.archive.settings import Settings
 from redoubt.backup.archive.timeline_writer import TimelineWriter
 from redoubt.backup.format import catalogue
+from redoubt.backup.format.manifest import Manifest
 from redoubt.backup.stores.store import Store
 from redoubt.backup.times import precise_time_text
 from redoubt.toolkit.transfer.errors import TEMPORARY_REASONS, Reason, TransferError
@@ -141,7 +143,7 @@ class Archiver:
 
     def _resumption(self) -> Resumption | None:
         """Return the state for resuming the source's newest timeline, or None."""
-        own = [one for one in catalogue.backups(self._store).backups if one.source == self._settings.source]
+        own = self._own(catalogue.backups(self._store).backups)
         # A killed archiver can leave a base backup without a checkpoint, whose predecessor was still running.
         found = (timeline_of(self._store, manifest) for manifest in reversed(own))
         newest = next((one for one in found if one is not None and (one.last or one.damage)), None)
@@ -157,6 +159,10 @@ class Archiver:
             damage = str(error)
         self._log_line(f"Warning: timeline {newest.name} is not resumed: {damage}")
         return None
+
+    def _own(self, manifests: list[Manifest]) -> list[Manifest]:
+        settings = self._settings
+        return owned_by(settings.owner, [one for one in manifests if one.source == settings.source])
 
     def _ended(self, writer: TimelineWriter) -> None:
         self._record(writer)
@@ -218,8 +224,9 @@ class Archiver:
     def _prune(self) -> str:
         store, settings = self._store, self._settings
         before = self._ranges
-        sources = {settings.source, *([""] if settings.prunes_unidentified else [])}
-        found = timelines(store, (one for one in catalogue.backups(store).backups if one.source in sources))
+        listed = catalogue.backups(store).backups
+        unidentified = [one for one in listed if not one.source and settings.prunes_unidentified]
+        found = timelines(store, [*unidentified, *self._own(listed)])
         own = [one for one in found if one.source == settings.source]
         # The listing is authoritative, except for timelines that have ended since the listing began.
         ended = {name: ranges for name, ranges in self._ranges.items() if before.get(name) is not ranges}

@@ -7,6 +7,7 @@ as a source's earlier history only if the store has no other source.
 from __future__ import annotations
 
 from redoubt.backup.archive.inventory import Timeline, timeline_of, timelines
+from redoubt.backup.archive.ownership import NO_OWNER, owned_by, recorded_owner
 from redoubt.backup.archive.ranges import covers, merged, range_text
 from redoubt.backup.format import catalogue
 from redoubt.backup.stores.store import Store
@@ -35,7 +36,38 @@ def select(store: Store, name: str, source: str, until_ms: int) -> tuple[Timelin
     source = source or next(iter(sources), "")
     wanted = {source} if set(sources) - {source} else {source, ""}
     found = timelines(store, (one for one in listing.backups if one.source in wanted))
-    return _choose(store, found, listing.damaged, until_ms)
+    chosen, time_ms = _choose(store, found, listing.damaged, until_ms)
+    copies = _of_copies(found)
+    if chosen.name not in copies:
+        return chosen, time_ms
+    originals = [one for one in found if one.name not in copies]
+    if until_ms != LATEST and any(covers(one.ranges, until_ms) for one in originals):
+        return _choose(store, originals, listing.damaged, until_ms)
+    # The copy may be a drill, or the new home of the applications.
+    newest = max(originals, key=lambda one: one.until_ms)
+    text = (
+        f"{store.url} has archives of two clusters named {source}. Timeline {chosen.name} is from a restored "
+        f"copy, and {newest.name} is the newest timeline of the original. Name one of them"
+    )
+    raise TransferError(Reason.INVALID_OPTIONS, text)
+
+
+def _of_copies(found: list[Timeline]) -> set[str]:
+    """Return the names of the timelines whose owner has archived at the same time as an older owner."""
+    manifests = [one.manifest for one in found]
+    copies: set[str] = set()
+    for owner in {recorded_owner(one) for one in manifests} - {NO_OWNER}:
+        own = {one.name for one in owned_by(owner, manifests)}
+        written = [one for one in manifests if recorded_owner(one) == owner]
+        rivals = [
+            one
+            for one in found
+            if one.source and one.name not in own
+            if any(one.manifest.created_at_ms <= mine.created_at_ms < one.until_ms for mine in written)
+        ]
+        if any(recorded_owner(one.manifest).since_s < owner.since_s for one in rivals):
+            copies.update(one.name for one in written)
+    return copies
 
 
 def check_source(store: Store, name: str, found: str, wanted: str) -> None:

@@ -8,6 +8,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
+from redoubt.backup.archive.ownership import NO_OWNER, Owner
 from redoubt.toolkit.options import ConnectionOptions
 
 
@@ -26,6 +27,7 @@ class Settings:
     retention_s: float
     prunes_unidentified: bool = False
     recipient: Any = None
+    owner: Owner = NO_OWNER
 
     @property
     def encrypted_for(self) -> str:

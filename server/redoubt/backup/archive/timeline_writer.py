@@ -142,7 +142,7 @@ class TimelineWriter:
             times = [base.taken_at_ms for base in bases]
             manifest = Manifest(
                 self.name,
-                str(uuid4()),
+                self._settings.owner.timeline_id(str(uuid4())),
                 min(times),
                 max(times) - min(times),
                 REDOUBT_VERSION,

@@ -35,7 +35,7 @@ _WORD: Final = frozenset(b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0
 
 @command(
     "REDOUBT TRUST",
-    "pod-uid cluster-id key-id key <ADD | ONLY> [exempt-ip [exempt-ip ...]]",
+    "pod-uid cluster-id secret-id secret <ADD | ONLY> [exempt-ip [exempt-ip ...]]",
     group=CLUSTER,
     flags=ADMIN | NOSCRIPT | LOADING | STALE,
     since="7.2.0",

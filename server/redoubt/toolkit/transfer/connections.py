@@ -70,9 +70,8 @@ class TransferClient(Client):
         assert self.socket is not None
         self.socket.settimeout(self.timeout_s)
         try:
-            if claims_reserve:
-                self._greet([b"REDOUBT", b"RESERVE"])
-            refusal = self._log_in()
+            refusal = self._reserve() if claims_reserve or self.options.cluster_id else ""
+            refusal = refusal or self._log_in()
         except ServerFull:
             raise
         except LinkError as error:
@@ -83,6 +82,16 @@ class TransferClient(Client):
         if refusal:
             self.close()
             raise LinkError(f"{self.address}: {refusal}")
+
+    def _reserve(self) -> str:
+        """Ask for a reserved connection. Return an error if the reply names an unexpected cluster."""
+        reply, wanted = self._greet([b"REDOUBT", b"RESERVE"]), self.options.cluster_id
+        named = [] if isinstance(reply, ErrorReply) else text_of(reply).split()[2:3]
+        return (
+            f"this server is not a member of cluster {wanted}"
+            if wanted and named not in ([], [wanted])
+            else ""
+        )
 
     def _log_in(self) -> str:
         """Send the first commands. Return the server's error if it refuses the login. Raises LinkError."""
