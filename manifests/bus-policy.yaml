@@ -1,4 +1,4 @@
-# Restricts the cluster bus (16379), which has no authentication, to the Redoubt server Pods of the namespace.
+# Restricts the cluster bus (16379) to the Redoubt server Pods of the namespace.
 # The ports for clients (6379, 6381), Sentinel clients (26379), external clients (6380) and metrics (9121) stay open.
 # Add `from` to the first rule to restrict those ports too.
 apiVersion: networking.k8s.io/v1

@@ -20,7 +20,7 @@ name: ""
 labels: {}
 annotations: {}
 
-# Restrict the cluster bus, which has no authentication, to the cluster's own Pods.
+# Restrict the cluster bus to the cluster's own Pods.
 # `clients` and `metrics` list the NetworkPolicy peers for those ports. An empty list allows all sources.
 networkPolicy:
   enabled: false
