@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-import shutil
+import subprocess
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -16,7 +16,7 @@ from devcluster.cluster import DevCluster
 from devcluster.deployment import Deployment
 from devcluster.workloads.cluster_writer import ClusterWriter
 from testbed.archive_store import ArchiveStore
-from tests.e2e.conftest import WRITE_PAUSE_S, create, wait_for_writes
+from tests.e2e.conftest import RESOURCES, WRITE_PAUSE_S, create, wait_for_writes
 from tests.e2e.lifecycle import trust_ca, wait, wait_until_idle
 
 pytestmark = pytest.mark.cluster
@@ -62,7 +62,8 @@ def restore_namespace(original: Deployment, copy: Deployment, kinds: str) -> Non
         volume = original.platform.read(f"/api/v1/persistentvolumes/{claim['spec']['volumeName']}")
         source = volume["spec"]["hostPath"]["path"]
         name = f"{volume['metadata']['name']}-copy"
-        volume["spec"]["hostPath"]["path"] = shutil.copytree(source, f"{source}-copy")
+        subprocess.run(["cp", "-a", source, f"{source}-copy"], check=True)  # Keeps the files' owner.
+        volume["spec"]["hostPath"]["path"] = f"{source}-copy"
         volume["spec"]["claimRef"] = {"namespace": copy.namespace, "name": claim["metadata"]["name"]}
         restore(copy, volume | {"metadata": {"name": name}})
         claim["spec"]["volumeName"] = name
@@ -90,8 +91,8 @@ def known_ips(deployment: Deployment) -> set[str]:
 
 def drill(original: Deployment, copy: Deployment, kinds: str, directory: Path, **changes: Any) -> None:
     """Restore the original under writes, and check both clusters."""
-    trust_ca(original, directory)
     wait_until_idle(original)
+    trust_ca(original, directory)
     with connect(original) as client:
         assert all(client.set(key, "kept") for key in KEYS)
     ips = known_ips(original)
@@ -125,7 +126,8 @@ def drill(original: Deployment, copy: Deployment, kinds: str, directory: Path, *
     ],
 )
 def test_a_copy_is_independent(deployment, copy, tmp_path, shape, kinds) -> None:
-    drill(create(deployment, **STORED, **shape), copy, kinds, tmp_path)
+    deployment.apply(resources=RESOURCES, **STORED, **shape)
+    drill(deployment, copy, kinds, tmp_path)
 
 
 @pytest.mark.proof
