@@ -44,7 +44,7 @@ def copy(deployment: Deployment) -> Iterator[Deployment]:
 
 def listed(deployment: Deployment, kinds: str) -> list[dict[str, Any]]:
     found = json.loads(deployment.platform.kubectl("get", kinds, "-n", deployment.namespace, "-o", "json"))
-    named = (one for one in found["items"] if one["metadata"]["name"].startswith(deployment.name))
+    named = (one for one in found["items"] if deployment.name in one["metadata"]["name"])
     return [one for one in named if "deletionTimestamp" not in one["metadata"]]
 
 
@@ -111,7 +111,7 @@ def drill(original: Deployment, copy: Deployment, kinds: str, directory: Path, *
     with connect(original) as client:
         lost = writer.missing(lambda keys: [client.get(key) for key in keys])
         assert (writer.errors, lost, client.get("only-in-the-copy")) == ([], [], None)
-    assert (known_ips(original), original.status("lastFailover")) == (ips, None)
+    assert (known_ips(original), original.status("lastFailover")) == (ips, {})
     wait(copy, lambda: known_ips(copy).isdisjoint(ips), "the copy knows only its own Pods")
     assert copy.condition("MembersAuthenticated") == "True"
     assert ["copiedFrom" in one.status("identity") for one in (original, copy)] == [False, True]

@@ -125,11 +125,11 @@ def archive_pod(
         builder.arguments += ["--retention", str(archive.retention_s)]
     if archive.prune_unidentified:
         builder.arguments.append("--prune-unidentified")
+    _use_store(builder, archive.store, archive.encryption_secret_name)
+    _use_cluster_credentials(builder, name, cluster, names.MEMBER_USER)
     if timeline_owner:
         builder.arguments += ["--owner", timeline_owner]
     _expect_cluster(builder, uid)
-    _use_store(builder, archive.store, archive.encryption_secret_name)
-    _use_cluster_credentials(builder, name, cluster, names.MEMBER_USER)
     owner = _owner(names.KIND, name, uid)
     pod = _pod(names.archive_pod_name(name), namespace, owner, builder, cluster, attempt, image)
     settings = [pod["spec"], asdict(job_template(cluster))]

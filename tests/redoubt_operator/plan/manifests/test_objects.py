@@ -66,7 +66,7 @@ def test_a_pod_meets_the_restricted_level():
 def test_the_password_is_a_file_and_never_an_argument_or_variable():
     body = pod(auth={"secretName": "mine"})["spec"]
     [container] = body["containers"]
-    assert [one["name"] for one in container["env"]] == ["POD_IP"]
+    assert [one["name"] for one in container["env"]] == ["POD_IP", "REDOUBT_POD_UID", "REDOUBT_MEMBER_FILE"]
     assert "requirepass" not in " ".join(container["args"])
     assert body["volumes"][2]["secret"] == {
         "secretName": "cart-auth-in-use",
@@ -149,7 +149,7 @@ def test_lesson_15_another_rendering_of_pods_is_another_template():
     """Whoever changes what this renders raises pods.TEMPLATE, so that clusters can approve it."""
     text = json.dumps(pod(storage={"size": "1Gi"})["spec"], sort_keys=True)
     digest = hashlib.sha256(text.encode()).hexdigest()[:12]
-    assert (pods.TEMPLATE, digest) == (3, "eda82b243692")
+    assert (pods.TEMPLATE, digest) == (4, "59a39c35405a")
 
 
 def test_user_and_groups_can_be_left_to_the_platform():

@@ -53,6 +53,7 @@ def test_the_status_of_a_running_cluster():
         "FaultTolerant",
         "Writable",
         "PasswordApplied",
+        "MembersAuthenticated",
     ]
     shards = status.pop("shards")
     assert status == {
