@@ -66,7 +66,7 @@ async def restore_ca(kube: Kube, action: RestoreCa, meta: ClusterMeta) -> bool:
 
 async def store_certificate(kube: Kube, action: StoreCertificate, meta: ClusterMeta) -> bool:
     """Write the Secret that members mount. Raises ApiError if a Secret changed after it was observed."""
-    from redoubt_operator.certificates.reading import certificates_of, join_pem
+    from redoubt_operator.certificates.reading import certificates_of, join_pem, normalized
     from redoubt_operator.certificates.signing import sign_member_certificate
 
     source = await _get_unchanged(kube, meta, action.source, action.source_version)
@@ -77,7 +77,7 @@ async def store_certificate(kube: Kube, action: StoreCertificate, meta: ClusterM
     trusted = certificates_of(source, CERTIFICATE if action.is_signed else CA_BUNDLE)
     if action.keeps_trusted_cas:
         trusted += certificates_of(mounted, CA_BUNDLE)
-    shown = source if action.is_replaced else mounted
+    shown = normalized(source) if action.is_replaced else mounted
     certificate, key = (base64.b64decode(shown["data"][part]) for part in (CERTIFICATE, KEY))
     if action.is_signed and action.is_replaced:
         hosts = dns_names(meta.name, meta.namespace, meta.cluster_domain or cluster_domain(), action.services)

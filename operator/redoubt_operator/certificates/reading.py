@@ -2,22 +2,33 @@
 
 A server with an invalid certificate does not start, and members that do not trust each other cannot form a
 cluster. OpenSSL then logs only `unknown ca`. This module therefore checks the key, the chain, the DNS names
-and the key usages first, and reports the exact cause. `Certificate.fault` checks the dates later.
+and the key usages first, and reports the exact cause. A handshake then finds any other cause.
+`Certificate.fault` checks the dates later.
 """
 
 import base64
 import binascii
 import codecs
 import hashlib
+import time
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from typing import Any, Final
 
 from cryptography import x509
 from cryptography.exceptions import InvalidSignature
 from cryptography.hazmat.primitives.asymmetric import rsa
-from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat, load_pem_private_key
+from cryptography.hazmat.primitives.asymmetric.types import PrivateKeyTypes
+from cryptography.hazmat.primitives.serialization import (
+    Encoding,
+    NoEncryption,
+    PrivateFormat,
+    PublicFormat,
+    load_pem_private_key,
+)
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
+from redoubt_operator.certificates.handshake import handshake_error
 from redoubt_operator.model.certificate import CA_BUNDLE, CERTIFICATE, KEY, Certificate, data_of
 
 BYTE_ORDER_MARKS: Final = (codecs.BOM_UTF8, codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
@@ -40,14 +51,16 @@ def read_certificate(secret: Mapping[str, Any], dns_name: str, changed_at_s: flo
         _check_order(chain)
         _check_key(secret, chain[0])
         authorities = certificates_of(secret, CA_BUNDLE)
-        signers = _signers(chain, authorities)
+        signers = _signers(chain, sorted(authorities, key=_preference, reverse=True))
         _check_use(chain[0], dns_name)
+        if refusal := handshake_error(secret):
+            raise UnusableCertificate(f"has a certificate that fails a TLS handshake ({refusal})")
     except UnusableCertificate as error:
         return Certificate(name, version, str(error), changed_at_s=changed_at_s)
     return Certificate(
         name,
         version,
-        digest=hashlib.sha256(_decoded(secret, CERTIFICATE) + _decoded(secret, KEY)).hexdigest(),
+        digest=hashlib.sha256(join_pem(chain) + _key_pem(secret)).hexdigest(),
         signed_by=digest_of(signers[-1]),
         trusted_cas=tuple(digest_of(one) for one in authorities),
         lacks_root=not _has_root(signers[-1], chain, authorities),
@@ -58,6 +71,18 @@ def read_certificate(secret: Mapping[str, Any], dns_name: str, changed_at_s: flo
         not_after_s=min(one.not_valid_after_utc.timestamp() for one in signers),
         changed_at_s=changed_at_s,
     )
+
+
+def normalized(secret: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return a Secret with its files in canonical PEM, or the Secret itself if a file is unreadable.
+
+    This module's parser accepts indentation, CR line ends and a missing line break. OpenSSL does not.
+    """
+    with suppress(UnusableCertificate):
+        files = {name: join_pem(certificates_of(secret, name)) for name in (CERTIFICATE, CA_BUNDLE)}
+        files[KEY] = _key_pem(secret)
+        return {**secret, "data": {name: base64.b64encode(pem).decode() for name, pem in files.items()}}
+    return secret
 
 
 def read_ca(secret: Mapping[str, Any]) -> Certificate:
@@ -131,7 +156,11 @@ def _check_order(chain: Sequence[x509.Certificate]) -> None:
             )
 
 
-def _check_key(secret: Mapping[str, Any], own: x509.Certificate) -> None:
+def _key_pem(secret: Mapping[str, Any]) -> bytes:
+    return _private_key(secret).private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
+
+
+def _private_key(secret: Mapping[str, Any]) -> PrivateKeyTypes:
     text = _decoded(secret, KEY)
     try:
         # The library's primality tests take many seconds for a large key. This object never signs.
@@ -142,6 +171,11 @@ def _check_key(secret: Mapping[str, Any], own: x509.Certificate) -> None:
         raise UnusableCertificate(f"has no PEM private key in {KEY}") from None
     if isinstance(key, rsa.RSAPrivateKey) and not _is_intact(key.private_numbers()):
         raise UnusableCertificate(f"has a damaged RSA key in {KEY}")
+    return key
+
+
+def _check_key(secret: Mapping[str, Any], own: x509.Certificate) -> None:
+    key = _private_key(secret)
     form = Encoding.DER, PublicFormat.SubjectPublicKeyInfo
     if key.public_key().public_bytes(*form) != own.public_key().public_bytes(*form):
         raise UnusableCertificate(f"has a {KEY} that does not match the certificate")
@@ -153,6 +187,12 @@ def _is_intact(key: rsa.RSAPrivateNumbers) -> bool:
     if not all(1 < one < 1 << RSA_BITS_MAX for one in (n, e, key.d, key.p, key.q)):
         return False
     return key.p * key.q == n and all(e * key.d % (prime - 1) == 1 for prime in (key.p, key.q))
+
+
+def _preference(authority: x509.Certificate) -> tuple[bool, float]:
+    """Rank the copies of a renewed CA. OpenSSL also passes over an expired copy, wherever it stands."""
+    has_begun = authority.not_valid_before_utc.timestamp() <= time.time()
+    return has_begun, authority.not_valid_after_utc.timestamp()
 
 
 def _signers(

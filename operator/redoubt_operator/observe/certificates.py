@@ -194,17 +194,17 @@ def _read(
     meta: ClusterMeta, source: Json | None, mounted: Json | None, lost: Json | None, *, is_given: bool
 ) -> Certificates:
     # `cryptography` takes 20 MiB, which an operator without TLS clusters does not need.
-    from redoubt_operator.certificates.reading import read_ca, read_certificate
+    from redoubt_operator.certificates.reading import normalized, read_ca, read_certificate
 
     dns_name = member_dns_name(meta.name, meta.namespace)
 
-    def members(secret: Json) -> Any:
+    def members(secret: Mapping[str, Any]) -> Any:
         annotations = secret["metadata"].get("annotations") or {}
         changed_s = seconds(annotations.get(names.ANNOTATION_CERTIFICATE_CHANGED))
         return read_certificate(secret, dns_name, changed_s or 0.0)
 
     return Certificates(
-        source=None if source is None else members(source) if is_given else read_ca(source),
+        source=None if source is None else members(normalized(source)) if is_given else read_ca(source),
         mounted=None if mounted is None else members(mounted),
         lost=None if lost is None else members(lost),
         ca_bundle=secret_text(mounted or {}, CA_BUNDLE),

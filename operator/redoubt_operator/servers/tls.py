@@ -28,10 +28,16 @@ class TlsSettings:
 
 def client_context(secret: Mapping[str, Any]) -> ssl.SSLContext:
     """Build a context from the Secret that members mount. Raises ValueError or OSError if it is invalid."""
+    return member_context(secret, ssl.Purpose.SERVER_AUTH)
+
+
+def member_context(secret: Mapping[str, Any], peer: ssl.Purpose) -> ssl.SSLContext:
+    """Build the context for either end of a connection between members."""
     data = {key: base64.b64decode(value) for key, value in data_of(secret).items()}
     if not {CERTIFICATE, KEY, CA_BUNDLE} <= data.keys():
         raise ValueError(f"Secret {secret['metadata']['name']} lacks {CERTIFICATE}, {KEY} or {CA_BUNDLE}")
-    context = ssl.create_default_context(cadata=data[CA_BUNDLE].decode("ascii"))
+    context = ssl.create_default_context(peer, cadata=data[CA_BUNDLE].decode("ascii"))
+    context.verify_mode = ssl.CERT_REQUIRED
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # ca.crt may hold only an intermediate CA.
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT  # Accept the same CAs as the members, on every Python.
     with _file_in_memory() as file:
