@@ -149,8 +149,8 @@ spec:
                         type: string
                         pattern: ^[a-z0-9][-.a-z0-9]*$
                         maxLength: 253
-                        description: Name of a Secret whose `ca.crt` entry verifies the endpoint's certificate.
-                          If unset, the system CA bundle is used.
+                        description: Secret whose `ca.crt` verifies the endpoint. Defaults to the system
+                          CAs.
                       authoritiesSecretName:
                         type: string
                         pattern: ^[a-z0-9][-.a-z0-9]*$
@@ -205,8 +205,8 @@ spec:
                         type: string
                         pattern: ^[a-z0-9][-.a-z0-9]*$
                         maxLength: 253
-                        description: Name of a Secret whose `ca.crt` entry verifies the endpoint's certificate.
-                          If unset, the system CA bundle is used.
+                        description: Secret whose `ca.crt` verifies the endpoint. Defaults to the system
+                          CAs.
                       authoritiesSecretName:
                         type: string
                         pattern: ^[a-z0-9][-.a-z0-9]*$
@@ -266,8 +266,8 @@ spec:
                         type: string
                         pattern: ^[a-z0-9][-.a-z0-9]*$
                         maxLength: 253
-                        description: Name of a Secret whose `ca.crt` entry verifies the endpoint's certificate.
-                          If unset, the system CA bundle is used.
+                        description: Secret whose `ca.crt` verifies the endpoint. Defaults to the system
+                          CAs.
                       authoritiesSecretName:
                         type: string
                         pattern: ^[a-z0-9][-.a-z0-9]*$
@@ -607,8 +607,8 @@ spec:
                             type: string
                             pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
-                            description: Name of a Secret whose `ca.crt` entry verifies the endpoint's
-                              certificate. If unset, the system CA bundle is used.
+                            description: Secret whose `ca.crt` verifies the endpoint. Defaults to the
+                              system CAs.
                           authoritiesSecretName:
                             type: string
                             pattern: ^[a-z0-9][-.a-z0-9]*$
@@ -663,8 +663,8 @@ spec:
                             type: string
                             pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
-                            description: Name of a Secret whose `ca.crt` entry verifies the endpoint's
-                              certificate. If unset, the system CA bundle is used.
+                            description: Secret whose `ca.crt` verifies the endpoint. Defaults to the
+                              system CAs.
                           authoritiesSecretName:
                             type: string
                             pattern: ^[a-z0-9][-.a-z0-9]*$
@@ -724,8 +724,8 @@ spec:
                             type: string
                             pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
-                            description: Name of a Secret whose `ca.crt` entry verifies the endpoint's
-                              certificate. If unset, the system CA bundle is used.
+                            description: Secret whose `ca.crt` verifies the endpoint. Defaults to the
+                              system CAs.
                           authoritiesSecretName:
                             type: string
                             pattern: ^[a-z0-9][-.a-z0-9]*$

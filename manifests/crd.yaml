@@ -344,6 +344,14 @@ spec:
                       the write. Requires `storage`, `persistence.mode: aof` and `persistence.fsync: always`.
                       Defaults to `false`.'
                 description: Synchronous replication. Changes apply without a restart.
+              failover:
+                type: object
+                properties:
+                  tieBreaker:
+                    type: boolean
+                    description: Fences and replaces an unreachable master. If false, waits for proof
+                      of its death. Defaults to `true`.
+                description: Failover without a quorum.
               maxReplicaLag:
                 type: string
                 x-kubernetes-validations:
@@ -1087,7 +1095,7 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: Must differ from the values that the operator uses.
+                          description: Must differ from the operator's values.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^(server|backup)$'')'
                             message: the name is reserved for the main container, so choose another name
@@ -1122,7 +1130,7 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: Must differ from the values that the operator uses.
+                          description: Must differ from the operator's values.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^(server|backup)$'')'
                             message: the name is reserved for the main container, so choose another name
@@ -1156,7 +1164,7 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: Must differ from the values that the operator uses.
+                          description: Must differ from the operator's values.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^(data|config|auth|tmp|key|backups|store(-token)?|source(-ca|-tls)?|redoubt-.*)$'')'
                             message: the name is reserved for a volume of the operator, so choose another
@@ -1176,7 +1184,7 @@ spec:
                         mountPath:
                           type: string
                           maxLength: 253
-                          description: Must differ from the values that the operator uses.
+                          description: Must differ from the operator's values.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^/*((etc|run|tmp)?/*|(data|backups)(/.*)?|(etc|run)/+redoubt.*)$'')'
                             message: the mountPath would hide files that Redoubt needs, so choose another
@@ -1196,7 +1204,7 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: Must differ from the values that the operator uses.
+                          description: Must differ from the operator's values.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^POD_IP$'')'
                             message: the name is set by the operator, so remove the variable
@@ -1423,7 +1431,7 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: Must differ from the values that the operator uses.
+                          description: Must differ from the operator's values.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^(server|backup)$'')'
                             message: the name is reserved for the main container, so choose another name
@@ -1458,7 +1466,7 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: Must differ from the values that the operator uses.
+                          description: Must differ from the operator's values.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^(server|backup)$'')'
                             message: the name is reserved for the main container, so choose another name
@@ -1492,7 +1500,7 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: Must differ from the values that the operator uses.
+                          description: Must differ from the operator's values.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^(data|config|auth|tmp|key|backups|store(-token)?|source(-ca|-tls)?|redoubt-.*)$'')'
                             message: the name is reserved for a volume of the operator, so choose another
@@ -1512,7 +1520,7 @@ spec:
                         mountPath:
                           type: string
                           maxLength: 253
-                          description: Must differ from the values that the operator uses.
+                          description: Must differ from the operator's values.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^/*((etc|run|tmp)?/*|(data|backups)(/.*)?|(etc|run)/+redoubt.*)$'')'
                             message: the mountPath would hide files that Redoubt needs, so choose another
@@ -1532,7 +1540,7 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: Must differ from the values that the operator uses.
+                          description: Must differ from the operator's values.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^POD_IP$'')'
                             message: the name is set by the operator, so remove the variable
@@ -1956,8 +1964,8 @@ spec:
                                 type: string
                                 pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
-                                description: Name of a Secret whose `ca.crt` entry verifies the endpoint's
-                                  certificate. If unset, the system CA bundle is used.
+                                description: Secret whose `ca.crt` verifies the endpoint. Defaults to
+                                  the system CAs.
                               authoritiesSecretName:
                                 type: string
                                 pattern: ^[a-z0-9][-.a-z0-9]*$
@@ -2013,8 +2021,8 @@ spec:
                                 type: string
                                 pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
-                                description: Name of a Secret whose `ca.crt` entry verifies the endpoint's
-                                  certificate. If unset, the system CA bundle is used.
+                                description: Secret whose `ca.crt` verifies the endpoint. Defaults to
+                                  the system CAs.
                               authoritiesSecretName:
                                 type: string
                                 pattern: ^[a-z0-9][-.a-z0-9]*$
@@ -2076,8 +2084,8 @@ spec:
                                 type: string
                                 pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
-                                description: Name of a Secret whose `ca.crt` entry verifies the endpoint's
-                                  certificate. If unset, the system CA bundle is used.
+                                description: Secret whose `ca.crt` verifies the endpoint. Defaults to
+                                  the system CAs.
                               authoritiesSecretName:
                                 type: string
                                 pattern: ^[a-z0-9][-.a-z0-9]*$
@@ -2275,8 +2283,8 @@ spec:
                             type: string
                             pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
-                            description: Name of a Secret whose `ca.crt` entry verifies the endpoint's
-                              certificate. If unset, the system CA bundle is used.
+                            description: Secret whose `ca.crt` verifies the endpoint. Defaults to the
+                              system CAs.
                           authoritiesSecretName:
                             type: string
                             pattern: ^[a-z0-9][-.a-z0-9]*$
@@ -2331,8 +2339,8 @@ spec:
                             type: string
                             pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
-                            description: Name of a Secret whose `ca.crt` entry verifies the endpoint's
-                              certificate. If unset, the system CA bundle is used.
+                            description: Secret whose `ca.crt` verifies the endpoint. Defaults to the
+                              system CAs.
                           authoritiesSecretName:
                             type: string
                             pattern: ^[a-z0-9][-.a-z0-9]*$
@@ -2392,8 +2400,8 @@ spec:
                             type: string
                             pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
-                            description: Name of a Secret whose `ca.crt` entry verifies the endpoint's
-                              certificate. If unset, the system CA bundle is used.
+                            description: Secret whose `ca.crt` verifies the endpoint. Defaults to the
+                              system CAs.
                           authoritiesSecretName:
                             type: string
                             pattern: ^[a-z0-9][-.a-z0-9]*$
@@ -2946,6 +2954,10 @@ spec:
                       at:
                         type: string
                         description: Time of the result.
+              tieBreaker:
+                type: object
+                description: Failure domain and lease state of each member.
+                x-kubernetes-preserve-unknown-fields: true
               externalAddress:
                 type: string
                 description: '`HOST:PORT` seed address for external clients. Present only with `spec.expose`.'
@@ -3730,6 +3742,14 @@ spec:
                       the write. Requires `storage`, `persistence.mode: aof` and `persistence.fsync: always`.
                       Defaults to `false`.'
                 description: Synchronous replication. Changes apply without a restart.
+              failover:
+                type: object
+                properties:
+                  tieBreaker:
+                    type: boolean
+                    description: Fences and replaces an unreachable master. If false, waits for proof
+                      of its death. Defaults to `true`.
+                description: Failover without a quorum.
               maxReplicaLag:
                 type: string
                 x-kubernetes-validations:
@@ -4473,7 +4493,7 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: Must differ from the values that the operator uses.
+                          description: Must differ from the operator's values.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^(server|backup)$'')'
                             message: the name is reserved for the main container, so choose another name
@@ -4508,7 +4528,7 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: Must differ from the values that the operator uses.
+                          description: Must differ from the operator's values.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^(server|backup)$'')'
                             message: the name is reserved for the main container, so choose another name
@@ -4542,7 +4562,7 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: Must differ from the values that the operator uses.
+                          description: Must differ from the operator's values.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^(data|config|auth|tmp|key|backups|store(-token)?|source(-ca|-tls)?|redoubt-.*)$'')'
                             message: the name is reserved for a volume of the operator, so choose another
@@ -4562,7 +4582,7 @@ spec:
                         mountPath:
                           type: string
                           maxLength: 253
-                          description: Must differ from the values that the operator uses.
+                          description: Must differ from the operator's values.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^/*((etc|run|tmp)?/*|(data|backups)(/.*)?|(etc|run)/+redoubt.*)$'')'
                             message: the mountPath would hide files that Redoubt needs, so choose another
@@ -4582,7 +4602,7 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: Must differ from the values that the operator uses.
+                          description: Must differ from the operator's values.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^POD_IP$'')'
                             message: the name is set by the operator, so remove the variable
@@ -4809,7 +4829,7 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: Must differ from the values that the operator uses.
+                          description: Must differ from the operator's values.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^(server|backup)$'')'
                             message: the name is reserved for the main container, so choose another name
@@ -4844,7 +4864,7 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: Must differ from the values that the operator uses.
+                          description: Must differ from the operator's values.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^(server|backup)$'')'
                             message: the name is reserved for the main container, so choose another name
@@ -4878,7 +4898,7 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: Must differ from the values that the operator uses.
+                          description: Must differ from the operator's values.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^(data|config|auth|tmp|key|backups|store(-token)?|source(-ca|-tls)?|redoubt-.*)$'')'
                             message: the name is reserved for a volume of the operator, so choose another
@@ -4898,7 +4918,7 @@ spec:
                         mountPath:
                           type: string
                           maxLength: 253
-                          description: Must differ from the values that the operator uses.
+                          description: Must differ from the operator's values.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^/*((etc|run|tmp)?/*|(data|backups)(/.*)?|(etc|run)/+redoubt.*)$'')'
                             message: the mountPath would hide files that Redoubt needs, so choose another
@@ -4918,7 +4938,7 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: Must differ from the values that the operator uses.
+                          description: Must differ from the operator's values.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^POD_IP$'')'
                             message: the name is set by the operator, so remove the variable
@@ -5342,8 +5362,8 @@ spec:
                                 type: string
                                 pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
-                                description: Name of a Secret whose `ca.crt` entry verifies the endpoint's
-                                  certificate. If unset, the system CA bundle is used.
+                                description: Secret whose `ca.crt` verifies the endpoint. Defaults to
+                                  the system CAs.
                               authoritiesSecretName:
                                 type: string
                                 pattern: ^[a-z0-9][-.a-z0-9]*$
@@ -5399,8 +5419,8 @@ spec:
                                 type: string
                                 pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
-                                description: Name of a Secret whose `ca.crt` entry verifies the endpoint's
-                                  certificate. If unset, the system CA bundle is used.
+                                description: Secret whose `ca.crt` verifies the endpoint. Defaults to
+                                  the system CAs.
                               authoritiesSecretName:
                                 type: string
                                 pattern: ^[a-z0-9][-.a-z0-9]*$
@@ -5462,8 +5482,8 @@ spec:
                                 type: string
                                 pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
-                                description: Name of a Secret whose `ca.crt` entry verifies the endpoint's
-                                  certificate. If unset, the system CA bundle is used.
+                                description: Secret whose `ca.crt` verifies the endpoint. Defaults to
+                                  the system CAs.
                               authoritiesSecretName:
                                 type: string
                                 pattern: ^[a-z0-9][-.a-z0-9]*$
@@ -5661,8 +5681,8 @@ spec:
                             type: string
                             pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
-                            description: Name of a Secret whose `ca.crt` entry verifies the endpoint's
-                              certificate. If unset, the system CA bundle is used.
+                            description: Secret whose `ca.crt` verifies the endpoint. Defaults to the
+                              system CAs.
                           authoritiesSecretName:
                             type: string
                             pattern: ^[a-z0-9][-.a-z0-9]*$
@@ -5717,8 +5737,8 @@ spec:
                             type: string
                             pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
-                            description: Name of a Secret whose `ca.crt` entry verifies the endpoint's
-                              certificate. If unset, the system CA bundle is used.
+                            description: Secret whose `ca.crt` verifies the endpoint. Defaults to the
+                              system CAs.
                           authoritiesSecretName:
                             type: string
                             pattern: ^[a-z0-9][-.a-z0-9]*$
@@ -5778,8 +5798,8 @@ spec:
                             type: string
                             pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
-                            description: Name of a Secret whose `ca.crt` entry verifies the endpoint's
-                              certificate. If unset, the system CA bundle is used.
+                            description: Secret whose `ca.crt` verifies the endpoint. Defaults to the
+                              system CAs.
                           authoritiesSecretName:
                             type: string
                             pattern: ^[a-z0-9][-.a-z0-9]*$
@@ -6332,6 +6352,10 @@ spec:
                       at:
                         type: string
                         description: Time of the result.
+              tieBreaker:
+                type: object
+                description: Failure domain and lease state of each member.
+                x-kubernetes-preserve-unknown-fields: true
               externalAddress:
                 type: string
                 description: '`HOST:PORT` seed address for external clients. Present only with `spec.expose`.'

@@ -176,7 +176,7 @@ class Leadership:
         self._election = election
         self._queue = Workqueue(self._reconcile, settings.workers)
         metrics.watch_queue(lambda: self._queue.depth, lambda: self._queue.working)
-        self._pool = ConnectionPool(self._connection_closed)
+        self._pool = ConnectionPool(self._connection_closed, self._notified)
         self._waiting: set[asyncio.Task[None]] = set()
         self._monitor = Monitor(
             metrics, self._queue.add, first_seen=self._queue.add_routine, waiting=lambda: self._queue.depth
@@ -231,7 +231,7 @@ class Leadership:
         """Run until `stop` is set. The Lease is released before any component stops."""
         stopped = asyncio.Event()
         ready = asyncio.Event()
-        heartbeats = Heartbeats(self._pool, self._reconciler.masters, self._master_changed)
+        heartbeats = Heartbeats(self._pool, self._reconciler.masters, self._notified)
         # Create these tasks before kopf starts, or kopf would cancel them on exit.
         self._queue.start()
         tasks = [
@@ -310,8 +310,8 @@ class Leadership:
             return requeue_after_s
         return RESYNC_S * random.uniform(1 - RESYNC_JITTER, 1)
 
-    def _master_changed(self, pod_uid: str) -> None:
-        if (key := self._reconciler.cluster_of(pod_uid)) is not None:
+    def _notified(self, pod_uid: str) -> None:
+        if key := self._reconciler.cluster_of(pod_uid):
             self._queue.add(key, is_fast=True)
 
     def _connection_closed(self, pod_uid: str) -> None:

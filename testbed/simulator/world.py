@@ -49,6 +49,8 @@ CLIENT_PORT = 6379
 BUS_PORT = 16379
 # The time between two slices of a file, if files are read in slices.
 READ_SLICE_MS = 10
+# Linux repeats an unanswered SYN after this time, and doubles the wait each time.
+SYN_RETRY_MS = 1_000
 DAY_MS = 86_400_000
 # The time until a job of the worker thread reports its result.
 THREAD_JOB_MS = 10
@@ -207,6 +209,8 @@ class World(Network):
         if host.is_blocked and host.node is not None:
             host.is_blocked = False
             self.thaw(address)
+            if host.node.state.cluster is not None:
+                host.node.state.cluster.disk_stalled(self.now_ms - host.blocked_ms)
             self._finish_turn(host, host.node)
 
     def drop_unsent(self) -> None:
@@ -343,6 +347,7 @@ class World(Network):
             files.perform(host, effect, host.clock.read(self.now_ms))
             if host.is_disk_stalled and isinstance(effect, files.BLOCKING):
                 host.is_blocked = host.is_frozen = True
+                host.blocked_ms = self.now_ms
 
     def _end_fsync(self, host: Host, node: Node, effect: SyncFile) -> None:
         if host.node is node and (host.is_frozen or host.is_disk_stalled):
@@ -453,11 +458,13 @@ class World(Network):
                 host.node.failed(dial.link, is_refused, host.clock.read(self.now_ms))
                 self._turn(host)
 
-        def connect() -> None:
+        def connect(waited_ms: int = 0) -> None:
             if host.node is None or host.incarnation != incarnation or dial.link.is_closed:
                 return
             if target is None or target.is_off or not self.are_linked(host.address, dial.host):
-                self.after(dial.timeout_ms, lambda: fail(False))
+                retry_ms = 2 * waited_ms + SYN_RETRY_MS
+                event = partial(connect, retry_ms) if retry_ms < dial.timeout_ms else partial(fail, False)
+                self.after(min(retry_ms, dial.timeout_ms) - waited_ms, event)
             elif kind is None or kind not in target.listening or target.node is None:
                 self.after(self._latency_ms(), lambda: fail(True))
             else:

@@ -149,11 +149,11 @@ def test_a_lost_node_takes_no_shard_with_it(serving: Deployment, needs: Callable
 
 
 @pytest.mark.proof
-def test_a_lost_node_with_two_of_three_masters_blocks_until_it_is_out_of_service(
+def test_without_the_tie_breaker_a_lost_node_with_two_masters_blocks_until_it_is_out_of_service(
     deployment: Deployment, needs: Callable[..., None]
 ) -> None:
     needs(Fault.LOSE_NODE)
-    create(deployment, shards=3, placement={"spread": {"masters": "Off"}})
+    create(deployment, shards=3, placement={"spread": {"masters": "Off"}}, failover={"tieBreaker": False})
     canaries = write_canaries(deployment, "majority")
     members = [(shard, pod) for shard in range(3) for pod in deployment.pods_of(shard)]
     node = statistics.mode(pod["spec"]["nodeName"] for _, pod in members)

@@ -71,14 +71,16 @@ class Invariants:
                     self._one_writer(address, cluster)
 
     def _one_writer(self, address: str, cluster: Cluster) -> None:
-        slots = writable_slots(cluster, self.world.now_ms)
+        slots = writable_slots(cluster, self.world.hosts[address].clock.read(self.world.now_ms))
         if not slots:
             return
         for other, host in self.world.hosts.items():
             if other == address or host.node is None or host.is_frozen:
                 continue
             theirs = host.node.state.cluster
-            if isinstance(theirs, Cluster) and slots & writable_slots(theirs, self.world.now_ms):
+            if isinstance(theirs, Cluster) and slots & writable_slots(
+                theirs, host.clock.read(self.world.now_ms)
+            ):
                 raise AssertionError(f"{address} and {other} both take writes to a slot")
 
     def _look_at(self, address: str, host: Host, cluster: Cluster) -> None:

@@ -78,6 +78,12 @@ class Kubernetes:
         # By claim name: the node of each volume. None unless the volumes are local.
         self.pinned: dict[str, str] | None = None
         self.on_new_pod: Callable[[], None] = lambda: None
+        # Returns the node for a new Pod of a shard.
+        self.schedule: Callable[[int], HostNode] = lambda shard: HostNode(f"node-{self._serial}")
+        # The addresses of the members that stand for a release without the tie-breaker.
+        self.released: set[str] = set()
+        # If false, no cluster becomes Ready. The operator then polls, which stands in for its scrapes.
+        self.reports_readiness = False
         self._serial = 0
         world.exit_listeners.append(self._ended)
 
@@ -134,6 +140,10 @@ class Kubernetes:
         node = self.pods[name].pod.node
         self.lose_node(name)
         self.nodes[node] = HostNode(node, is_ready=False)
+
+    def reboot(self, placed: Placed) -> None:
+        """Restart the container of a Pod whose machine had lost its power."""
+        self._ended(self.world.hosts[placed.address])
 
     def taint(self, node: str) -> None:
         """Mark a node as out of service."""
@@ -231,8 +241,9 @@ class Kubernetes:
         self._serial += 1
         shard = int(metadata["labels"][names.LABEL_SHARD])
         address = self.reused_addresses.pop(metadata["name"], f"10.{self.network}.{shard}.{self._serial}")
-        node = f"node-{self._serial}"
-        self.nodes[node] = HostNode(node)
+        machine = self.schedule(shard)
+        node = machine.name
+        self.nodes[node] = machine
         pod = replace(pod_of(manifest, self._serial, self.world.now_ms / 1000), node=node)
         placed = Placed(pod, address, self.volumes[pod.claim][1] if pod.claim else {})
         self.pods[pod.name] = placed
@@ -299,6 +310,10 @@ class Kubernetes:
                 placed.pod = replace(
                     placed.pod, container=placed.container, phase=PodPhase.RUNNING, ip=placed.address
                 )
+                if self.reports_readiness:
+                    placed.pod = replace(
+                        placed.pod, is_ready=placed.container.state is ContainerState.RUNNING
+                    )
                 self.changes += 1
 
         is_first = not placed.pod.ip

@@ -34,7 +34,7 @@ class Managed(Stage):
         assert isinstance(wanted, ClusterSpec), wanted
         self.spec = wanted
         self.replicas = replicas
-        self.kubernetes = Kubernetes(self.world)
+        self.kubernetes = self.create_kubernetes()
         self.operators: list[OperatorModel] = []
         # Acknowledged keys that at some moment had no copy left.
         self.exposed: set[str] = set()
@@ -43,6 +43,9 @@ class Managed(Stage):
         self.lead()
         self.world.run_until(self.is_healthy, FORM_MS_MAX, "the cluster is created")
         self.invariants.watch()
+
+    def create_kubernetes(self) -> Kubernetes:
+        return Kubernetes(self.world)
 
     # The operator.
 

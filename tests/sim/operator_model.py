@@ -5,7 +5,8 @@ together. Only the surrounding runtime is modelled:
 
 - An observation is one round of REDOUBT STATUS and CLUSTER NODES with a deadline of one second.
 - Actions run lane by lane, and a failed action ends its lane.
-- A closed connection or a change in Kubernetes wakes the operator.
+- A closed connection, a member's notification or a change in Kubernetes wakes the operator.
+- The status is written by compare-and-set.
 
 `stop` kills the operator at any point, even between two commands of a plan. A new leader with more Lease
 transitions then takes over. The old leader may also keep running, to prove that its commands are refused.
@@ -14,10 +15,11 @@ transitions then takes over. The old leader may also keep running, to prove that
 from __future__ import annotations
 
 from collections.abc import Callable, Generator
+from dataclasses import replace
 from typing import Any, Final
 
 from redoubt.resp.decoder import NeedMore, ReplyDecoder
-from redoubt.resp.replies import ErrorReply, Reply, encode_command
+from redoubt.resp.replies import ErrorReply, Push, Reply, encode_command
 from redoubt_operator.act.server_steps import command_of, tolerated_errors
 from redoubt_operator.model import actions as do
 from redoubt_operator.model.actions import Action
@@ -27,12 +29,13 @@ from redoubt_operator.observe import members
 from redoubt_operator.plan.planner import plan
 from redoubt_operator.resource import directives
 from redoubt_operator.resource.spec import ClusterSpec
-from testbed.simulator.hosts import End
+from testbed.simulator.hosts import CLIENTS, End, Stream
 from testbed.simulator.world import World
 from tests.sim.kubernetes import Kubernetes
 
 META: Final = ClusterMeta("default", "demo", "uid-demo", 1)
 LOOK_DEADLINE_MS: Final = 1_000
+OVERDUE_WAIT_MS: Final = 100
 ORDER_DEADLINE_MS: Final = 3_000
 HANDOVER_DEADLINE_MS: Final = 20_000
 LOOK_AGAIN_MS_MAX: Final = 5_000
@@ -66,15 +69,18 @@ class Connection:
         self.world.send(self.end, encode_command([word.encode() for word in words]))
         return question
 
-    def read(self) -> None:
+    def read(self) -> int:
+        """Match the replies to their commands, and return the number of push messages."""
         data, self.end.inbox = self.end.inbox, b""
         self.decoder.feed(data)
-        while self.waiting:
-            reply = self.decoder.next()
-            if isinstance(reply, NeedMore):
-                return
+        pushes = 0
+        while not isinstance(reply := self.decoder.next(), NeedMore):
+            if isinstance(reply, Push):
+                pushes += 1
+                continue
             question = self.waiting.pop(0)
             question.reply, question.has_reply = reply, True
+        return pushes
 
 
 class OperatorModel:
@@ -86,7 +92,12 @@ class OperatorModel:
         self.spec = spec
         self.lease = lease
         self.meta = META
+        self.address = CLIENTS
+        self.has_api = True
+        self.can_write_status = True
         self.is_stopped = False
+        self.resync_ms = LOOK_AGAIN_MS_MAX
+        self._pause_ms = 0
         self.reconciles = 0
         # The shortest time between two reconciles, and how often an idle operator looks for changes.
         self.queue_ms, self.idle_poll_ms = 10, POLL_MS
@@ -97,11 +108,17 @@ class OperatorModel:
         self.ordered: Callable[[Action], None] = lambda action: None
         self._connections: dict[str, Connection] = {}
         self._ended_links = 0
+        self._notices = 0
+        self._overdue: set[str] = set()  # The uids of the Pods that missed their last deadline.
         self._spawn(self._run())
 
     def stop(self) -> None:
         """Stop immediately, as on SIGKILL."""
         self.is_stopped = True
+
+    def pause_before_next_write(self, duration_ms: int) -> None:
+        """Freeze between planning and acting. The operator then acts on the outdated plan, and exits."""
+        self._pause_ms = duration_ms
 
     # Processes.
 
@@ -123,12 +140,16 @@ class OperatorModel:
         return over
 
     def _run(self) -> Process:
-        while True:
-            changes = self.kubernetes.changes
+        while self.has_api:
+            changes, notices = self.kubernetes.changes, self._notices
             seen = yield from self._look()
             wanted = plan(self.spec, seen, self.world.now_ms / 1000)
             self.reconciles += 1
-            if wanted.status is not None:
+            is_paused = self._pause_ms and (wanted.actions or wanted.status is not None)
+            if is_paused:
+                yield self._pause_ms
+            may_write = self.has_api and self.can_write_status and self.kubernetes.status is seen.status
+            if wanted.status is not None and may_write:
                 self.kubernetes.status = wanted.status
             lanes: dict[int | None, list[Action]] = {}
             for action in wanted.actions:
@@ -136,11 +157,13 @@ class OperatorModel:
             running = [self._spawn(self._run_lane(lane)) for lane in lanes.values()]
             while not all(running):
                 yield POLL_MS
+            if is_paused:
+                return
             links = self._ended_links
-            end_ms = self.world.now_ms + min(int(wanted.requeue_after_s * 1000), LOOK_AGAIN_MS_MAX)
+            end_ms = self.world.now_ms + min(int(wanted.requeue_after_s * 1000), self.resync_ms)
             while self.world.now_ms < end_ms:
                 self._watch_links()
-                if self.kubernetes.changes != changes or self._ended_links != links:
+                if (self.kubernetes.changes, self._ended_links, self._notices) != (changes, links, notices):
                     break
                 yield self.idle_poll_ms
             yield self.queue_ms
@@ -148,7 +171,7 @@ class OperatorModel:
     # Observing.
 
     def _look(self) -> Generator[int, None, Observation]:
-        kubernetes = self.kubernetes
+        kubernetes, status = self.kubernetes, self.kubernetes.status
         pods = tuple(placed.pod for _, placed in sorted(kubernetes.pods.items()))
         asked: list[tuple[Pod, list[Question]]] = []
         for pod in pods:
@@ -162,13 +185,7 @@ class OperatorModel:
                     questions.append(connection.ask(["CONFIG", "GET", *QUERIED]))
                     questions.append(connection.ask(["CLUSTER", "GETSLOTMIGRATIONS"]))
             asked.append((pod, questions))
-        end_ms = self.world.now_ms + LOOK_DEADLINE_MS
-        while self.world.now_ms < end_ms and not self._has_all(asked):
-            yield POLL_MS
-        self._has_all(asked)
-        for pod, questions in asked:
-            if any(not question.has_reply for question in questions):
-                self._drop(pod.uid)  # a late reply must not be mistaken for the next reply
+        yield from self._await_replies(asked)
         now_s = self.world.now_ms / 1000
         return Observation(
             meta=self.meta,
@@ -182,11 +199,21 @@ class OperatorModel:
             passwords=kubernetes.passwords,
             nodes=tuple(node for _, node in sorted(kubernetes.nodes.items())),
             members=tuple(self._member(pod, questions, now_s) for pod, questions in asked),
-            status=kubernetes.status,
+            status=status,
             stranded=kubernetes.stranded(),
             site_secrets=SiteSecrets(),
             user_secrets={one.password_secret_name: NOT_QUERIED for one in self.spec.users},
         )
+
+    def _await_replies(self, asked: list[tuple[Pod, list[Question]]]) -> Process:
+        began_ms = self.world.now_ms
+        punctual = [one for one in asked if one[0].uid not in self._overdue]
+        for awaited, limit_ms in ((asked, OVERDUE_WAIT_MS), (punctual, LOOK_DEADLINE_MS)):
+            while not self._has_all(awaited) and self.world.now_ms < began_ms + limit_ms:
+                yield POLL_MS
+        self._overdue = {pod.uid for pod, questions in asked if not all(one.has_reply for one in questions)}
+        for uid in self._overdue:
+            self._drop(uid)  # a late reply must not be mistaken for the next reply
 
     def _objects(self, kind: str) -> tuple[Any, ...]:
         return tuple(one for (what, _), one in sorted(self.kubernetes.objects.items()) if what == kind)
@@ -210,7 +237,10 @@ class OperatorModel:
             config |= members.directives_of(extras[0])
         migrations = members.slot_migrations(extras[1]) if extras and isinstance(extras[1], list) else unknown
         known = unknown if isinstance(nodes, ErrorReply) else members.known_nodes(nodes)  # while it loads
-        return Member(pod.uid, members.status_of(status), known, config, unknown, migrations)
+        parsed = members.status_of(status)
+        if pod.ip in self.kubernetes.released:
+            parsed = replace(parsed, witnesses_version=-1, unanswered="")
+        return Member(pod.uid, parsed, known, config, unknown, migrations)
 
     # Links.
 
@@ -222,16 +252,21 @@ class OperatorModel:
         placed = self.kubernetes.find(pod.ip)
         if placed is None or placed.pod.uid != pod.uid or pod.ip not in self.world.hosts:
             return None
-        end = self.world.connect(pod.ip)
+        host = self.world.hosts[pod.ip]
+        if host.is_off or not self.world.are_linked(self.address, pod.ip):
+            end: End | None = Stream(End(None, None), End(None, None)).ends[0]  # The dial times out.
+        else:
+            end = self.world.connect(pod.ip, origin=self.address)
         if end is None:
             return None
         self._connections[pod.uid] = Connection(self.world, end)
+        self._connections[pod.uid].ask(["REDOUBT", "NOTIFY"])
         return self._connections[pod.uid]
 
     def _watch_links(self) -> None:
         for uid, connection in list(self._connections.items()):
             if connection.end.inbox:
-                connection.read()
+                self._notices += connection.read()
             if connection.end.is_closed:
                 self._drop(uid)
 

@@ -7,6 +7,8 @@ the end. `Shards` is a cluster with fixed addresses, formed by the operator's co
 
 from __future__ import annotations
 
+from functools import cache
+
 from redoubt.cluster.cluster import Cluster
 from redoubt.cluster.slots import key_slot
 from redoubt.reports.readiness import reasons
@@ -21,6 +23,7 @@ REPLY_LIMIT_MS = 5_000
 NODE_TIMEOUT_MS = 3_000
 
 
+@cache
 def tag_in(first: int, last: int) -> str:
     """Find a hash tag whose slot lies in first..last."""
     return next(str(number) for number in range(100_000) if first <= key_slot(b"%d" % number) <= last)

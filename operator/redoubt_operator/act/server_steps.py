@@ -24,6 +24,7 @@ from redoubt_operator.model.actions import (
     Meet,
     MigrateSlots,
     NameVoters,
+    NameWitnesses,
     PromoteSite,
     RaiseLease,
     ResyncSite,
@@ -156,7 +157,15 @@ def command_of(action: ServerAction) -> list[str | int]:
             return ["CLUSTER", "SET-CONFIG-EPOCH", action.config_epoch]
         case AssignMaster():
             force = ["FORCE-NEWEST"] if action.is_newest else []
-            return ["REDOUBT", "ROLE", "master", action.config_epoch_seen, action.lease_transitions, *force]
+            return [
+                "REDOUBT",
+                "ROLE",
+                "master",
+                action.config_epoch_seen,
+                action.lease_transitions,
+                *force,
+                *_tie_break(action),
+            ]
         case AssignReplica():
             return [
                 "REDOUBT",
@@ -168,6 +177,9 @@ def command_of(action: ServerAction) -> list[str | int]:
             ]
         case NameVoters():
             return ["REDOUBT", "VOTERS", action.version, action.lease_transitions, *action.node_ids]
+        case NameWitnesses():
+            ids = [*action.node_ids, *(["EXCLUDE", *action.excluded_ids] if action.excluded_ids else [])]
+            return ["REDOUBT", "WITNESSES", action.version, action.lease_transitions, *ids]
         case AddSlots():
             bounds = [bound for slots in action.slots for bound in (slots.first, slots.last)]
             return ["CLUSTER", "ADDSLOTSRANGE", *bounds]
@@ -176,7 +188,7 @@ def command_of(action: ServerAction) -> list[str | int]:
         case Forget():
             return ["CLUSTER", "FORGET", action.node_id]
         case ForceFailover():
-            return ["REDOUBT", "FAILOVER", action.master_id]
+            return ["REDOUBT", "FAILOVER", action.master_id, *_tie_break(action)]
         case MigrateSlots():
             bounds = [bound for slots in action.slots for bound in (slots.first, slots.last)]
             return ["CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", *bounds, "NODE", action.to_node_id]
@@ -191,6 +203,10 @@ def command_of(action: ServerAction) -> list[str | int]:
         case LeaveSite():
             return ["REDOUBT", "SITE-LEAVE"]
     assert_never(action)
+
+
+def _tie_break(action: AssignMaster | ForceFailover) -> list[str | int]:
+    return ["TIE-BREAK", action.tie_break] if action.tie_break else []
 
 
 def tolerated_errors(action: ServerAction) -> tuple[str, ...]:

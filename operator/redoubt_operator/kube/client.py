@@ -155,13 +155,23 @@ class Kube(ApiTransport):
             await self._own_by_apply(resource, newer, attempts - 1)
 
     async def apply_status(
-        self, namespace: str, name: str, uid: str, status: Mapping[str, Any], resource: Resource = CLUSTERS
+        self,
+        namespace: str,
+        name: str,
+        uid: str,
+        status: Mapping[str, Any],
+        resource: Resource = CLUSTERS,
+        version: str = "",
     ) -> Json:
-        """Replace the status fields that the operator owns. The uid excludes a recreated resource."""
+        """Replace the status fields that the operator owns. The uid excludes a recreated resource.
+
+        With a `version`, the write fails with a conflict unless the resource has that resourceVersion.
+        """
+        fence = {"uid": uid} | ({"resourceVersion": version} if version else {})
         body = {
             "apiVersion": resource.api_version,
             "kind": resource.kind,
-            "metadata": {"namespace": namespace, "name": name, "uid": uid},
+            "metadata": {"namespace": namespace, "name": name, **fence},
             "status": status,
         }
         return await self._server_side_apply(resource, body, "status")

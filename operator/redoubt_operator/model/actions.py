@@ -259,6 +259,7 @@ class AssignMaster:
     because: str
     is_newest: bool = False  # All members of the shard were observed, and this dataset is the newest.
     shard: int | None = None
+    tie_break: int = 0  # The version of `status.tieBreaker` under which the master is fenced.
 
 
 @dataclass(frozen=True, slots=True)
@@ -281,6 +282,19 @@ class NameVoters:
     version: int
     lease_transitions: int
     node_ids: tuple[str, ...]
+    because: str
+    shard: int | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class NameWitnesses:
+    """REDOUBT WITNESSES <version> <lease transitions> [<node id> ...] [EXCLUDE <node id> ...]."""
+
+    target: ActionTarget
+    version: int
+    lease_transitions: int
+    node_ids: tuple[str, ...]
+    excluded_ids: tuple[str, ...]
     because: str
     shard: int | None = None
 
@@ -328,6 +342,7 @@ class ForceFailover:
     master_id: str
     because: str
     shard: int | None = None
+    tie_break: int = 0  # As in AssignMaster.
 
 
 @dataclass(frozen=True, slots=True)
@@ -504,6 +519,7 @@ ServerAction: TypeAlias = (
     | AssignMaster
     | AssignReplica
     | NameVoters
+    | NameWitnesses
     | AddSlots
     | Meet
     | Forget

@@ -20,6 +20,7 @@ from redoubt_operator.model.actions import (
     DeleteService,
     DeleteUser,
     LabelPod,
+    NameWitnesses,
     PatchClaim,
     PatchMetadata,
     PublishConnection,
@@ -75,4 +76,6 @@ def lane_of(action: Action) -> Lane:
         return ("events", None)
     if isinstance(action, SetPasswords | SetUser | DeleteUser | TrustMembers):
         return ("passwords", action.target.uid)
+    if isinstance(action, NameWitnesses):
+        return ("servers", action.target.uid)  # A failing sibling must not keep a master from its release.
     return ("objects" if isinstance(action, _OBJECTS) else "servers", action.shard)

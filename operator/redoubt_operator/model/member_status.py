@@ -85,6 +85,12 @@ class MemberStatus:
     linked_replicas: int = -1  # -1 for an older server.
     voters_version: int = -1  # -1 for an older server, which has no voter list.
     voters: str = ""  # Comma-separated node IDs. If empty, the masters with slots vote.
+    witnesses_version: int = -1  # -1 for an older server, which has no witness lease.
+    witnesses: str = ""  # Comma-separated node IDs, like the next two fields.
+    revoked: str = ""  # The excluded nodes whose last lease from this member has ended.
+    attested: str = ""  # Those of them that cannot take this member for exited.
+    lease_expired: bool = False
+    unanswered: str = ""  # Comma-separated `node ID:milliseconds`: the peers that owe a PONG.
     # The key of an unfinished restore or migration, "none", or empty if not reported.
     bootstrap_marker: str = ""
     out_of_sync: str = ""  # The replicated command that this replica could not apply.
@@ -181,6 +187,16 @@ class MemberStatus:
     @property
     def voter_ids(self) -> tuple[str, ...]:
         return tuple(self.voters.split(",")) if self.voters else ()
+
+    @property
+    def witness_ids(self) -> frozenset[str]:
+        return frozenset(filter(None, self.witnesses.split(",")))
+
+    @property
+    def unanswered_ms(self) -> dict[str, int]:
+        return {
+            node_id: int(age) for node_id, age in re.findall(r"(\w{1,40}):([0-9]{1,15})", self.unanswered)
+        }
 
     @property
     def slots_at_boot(self) -> int:

@@ -133,6 +133,8 @@ async def query_member(pool: ConnectionPool, address: Address, keyring: Keyring,
         login=_login(replies[2], replies[3], keyring),
         users=_parsed(replies[users_at], users_of) if queries.users else NOT_QUERIED,
     )
+    if not isinstance(member.status, Unknown) and member.status.witnesses_version >= 0:
+        pool.subscribe(connection)
     if not isinstance(member.users, Unknown):
         named = {name: user for name, user in member.users.items() if name in queries.users}
         member = replace(member, users=named)

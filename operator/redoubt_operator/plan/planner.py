@@ -44,10 +44,12 @@ from redoubt_operator.plan.durability.blockers import report_blocked_master
 from redoubt_operator.plan.durability.override import handle_override_request, resume_without_proof
 from redoubt_operator.plan.durability.proven_failover import fail_over_with_proof, proven_exporter
 from redoubt_operator.plan.durability.settings import reconcile_durability
+from redoubt_operator.plan.failover.fenced import release_from_fenced_voters, without_deposed_masters
 from redoubt_operator.plan.failover.fencing import fence_old_leaders
 from redoubt_operator.plan.failover.first_master import assign_first_master
 from redoubt_operator.plan.failover.promotion import fail_over, record_data_loss
 from redoubt_operator.plan.failover.switchover import handle_switchover_request
+from redoubt_operator.plan.failover.tie_breaker import reconcile_tie_breaker
 from redoubt_operator.plan.failover.unwritable_master import leave_failed_disk, report_busy_members
 from redoubt_operator.plan.failover.voters import reconcile_voters
 from redoubt_operator.plan.members.member_count import create_missing_pods, remove_surplus_member
@@ -104,6 +106,7 @@ from redoubt_operator.plan.status.cluster_status import (
 )
 from redoubt_operator.plan.tls.certificates import reconcile_certificate
 from redoubt_operator.plan.tls.phases import reconcile_tls_phase, with_tls_phase
+from redoubt_operator.resource.failover import Failover
 from redoubt_operator.resource.spec import ClusterSpec, InvalidSpec
 from redoubt_operator.resource.spec_in_effect import STATUS_FIELD, UNRECORDED, SpecOrigin
 
@@ -128,7 +131,9 @@ def plan(
     user_spec, spec = spec, with_autoscaled_size(spec, seen)
     spec = with_bootstrap_access(spec, seen)
     effective = with_tls_phase(with_mounted_secret(spec, seen), seen, seen.pods, now_s)
-    view = build_view(effective, seen, seen.pods, seen.claims)
+    view = reported = build_view(effective, seen, seen.pods, seen.claims)
+    if (corrected := without_deposed_masters(reported, now_s)) is not seen:
+        view = build_view(effective, corrected, seen.pods, seen.claims)
     draft = Draft(restore=bootstrap_status(spec, seen), ends_voting=step.ends_voting)
     report_bad_references(user_spec, draft)
     draft.keeps_site_term = step.spec.sites is not None and may_replace_original(seen)
@@ -141,6 +146,10 @@ def plan(
     draft.guard = partial(guard, effective, view, now_s)
     differences: tuple[Difference, ...] = ()
     is_paused = seen.meta.annotations.get(ANNOTATION_PAUSED) == "true"
+    # A paused operator releases no master from lost witnesses, so the masters must not need any.
+    reconcile_tie_breaker(
+        replace(effective, failover=Failover(False)) if is_paused else effective, reported, draft
+    )
     if not is_paused:
         if step.blocker is not None:
             draft.block(step.blocker)
@@ -247,6 +256,7 @@ def _repair_shard(
         record_data_loss(shard, draft)
         assign_replicas(view, shard, shard.master, draft)
         reconcile_voters(spec, view, shard, draft)
+        release_from_fenced_voters(view, shard, draft)
         leave_failed_disk(view, shard, draft)
     elif shard.is_synchronous and (exporter := proven_exporter(shard)):
         draft.requeue(WAITING_S)

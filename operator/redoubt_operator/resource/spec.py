@@ -21,6 +21,7 @@ from redoubt_operator.resource.backup import Bootstrap, check_bootstrap
 from redoubt_operator.resource.config_mistakes import ConfigMistake, split_config
 from redoubt_operator.resource.durability import Durability, check_durability
 from redoubt_operator.resource.expose import Expose, check_expose
+from redoubt_operator.resource.failover import Failover
 from redoubt_operator.resource.field_metadata import about
 from redoubt_operator.resource.hibernation import HibernationSchedule, check_hibernation_schedule
 from redoubt_operator.resource.maintenance import MaintenanceWindow
@@ -358,6 +359,10 @@ class ClusterSpec:
     durability: Durability = field(
         default_factory=Durability,
         metadata=about("Synchronous replication. Changes apply without a restart."),
+    )
+    failover: Failover = field(
+        default_factory=Failover,
+        metadata=about("Failover without a quorum."),
     )
     max_replica_lag: str | None = field(
         default=None,

@@ -36,8 +36,7 @@ def _ca_secret_name() -> Any:
     return field(
         default=None,
         metadata=about(
-            "Name of a Secret whose `ca.crt` entry verifies the endpoint's certificate. If unset, the "
-            "system CA bundle is used.",
+            "Secret whose `ca.crt` verifies the endpoint. Defaults to the system CAs.",
             renamed="caSecretName",
             refers_to=references.OBJECT,
             max_length=253,

@@ -18,6 +18,7 @@ from typing import Final
 
 from redoubt_operator.act.adoption import adopt_orphans
 from redoubt_operator.act.execute import Executor, Failure
+from redoubt_operator.act.status_write import replace_status
 from redoubt_operator.kube.client import Kube
 from redoubt_operator.kube.errors import ApiError
 from redoubt_operator.kube.resources import CLUSTERS, Json
@@ -149,6 +150,10 @@ class Reconciler:
             )
         return key
 
+    def cluster_of(self, pod_uid: str) -> Key | None:
+        """Return the cluster in which a Pod was last observed."""
+        return self._cluster_of_pod.get(pod_uid)
+
     def failover_candidates_of(self, pod_uid: str) -> tuple[str, ...]:
         """Return the uids of the other Pods in a serving master's shard."""
         key = self._cluster_of_pod.get(pod_uid)
@@ -161,9 +166,6 @@ class Reconciler:
     def masters(self) -> list[str]:
         """Return the Pod uids of the last known masters of all clusters."""
         return [uid for cluster in self._clusters.values() for uid in cluster.outages.master_ids()]
-
-    def cluster_of(self, pod_uid: str) -> Key | None:
-        return self._cluster_of_pod.get(pod_uid)
 
     def clusters_on_node(self, node: str) -> list[Key]:
         """Return the clusters that have a Pod on a node."""
@@ -303,7 +305,7 @@ class Reconciler:
             return True
         meta = projection.cluster_meta(manifest)
         try:
-            await self._kube.apply_status(meta.namespace, meta.name, meta.uid, wanted.status)
+            await replace_status(self._kube, manifest, wanted.status)
         except ApiError as error:
             cluster = f"{meta.namespace}/{meta.name}"
             log.warning("Cannot write the status", extra={"cluster": cluster, "error": str(error)})

@@ -2,7 +2,7 @@
 
 When a server process dies, its kernel closes the socket and the operator notices within a millisecond. The
 kubelet needs one or two seconds. A closed connection only triggers a reconcile, which then decides whether
-the server is dead.
+the server is dead. A lost machine closes nothing, so its peers send a push message instead (REDOUBT NOTIFY).
 
 After a reply misses its deadline, later replies could be matched to the wrong commands. The operator then
 closes the connection itself, which triggers nothing.
@@ -11,22 +11,26 @@ closes the connection itself, which triggers nothing.
 from __future__ import annotations
 
 import asyncio
+import errno
 from collections import deque
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
-from functools import lru_cache
+from functools import lru_cache, partial
 from itertools import product
 from secrets import token_hex
 from typing import Final, cast
 
 from redoubt.resp.decoder import NeedMore, ReplyDecoder
-from redoubt.resp.replies import ErrorReply, ProtocolError, Reply, SimpleString, encode_command
+from redoubt.resp.replies import ErrorReply, ProtocolError, Push, Reply, SimpleString, encode_command
 from redoubt_operator.model.keyring import redacted
 from redoubt_operator.model.observation import CONNECTION_REFUSED
 from redoubt_operator.servers.tls import TlsSettings
 
 # For one pipeline of queries, and also for connecting and authenticating.
 DEADLINE_S: Final = 1.0
+# For a server that has missed a deadline. A failover takes several reconciles, which must not each wait.
+OVERDUE_WAIT_S: Final = 0.1
+TIMED_OUT: Final = "timed out"
 # For the replies to one pipeline. ACL LIST is the longest reply, and its users fit in a Secret of 1 MiB.
 REPLY_BYTES_MAX: Final = 4 << 20
 # Each line becomes an object, which takes far more memory and time than its few bytes.
@@ -44,6 +48,10 @@ FULL_ERROR: Final = b"ERR max number of clients"
 
 class ConnectionFailed(Exception):
     """A server is unreachable, timed out, closed the connection or sent invalid RESP."""
+
+
+class NoAnswer(ConnectionFailed):
+    """A server missed its deadline, or the network gave up on its host."""
 
 
 class CommandRefused(Exception):
@@ -78,6 +86,8 @@ class ServerConnection(asyncio.Protocol):
         self._transport: asyncio.Transport | None = None
         self.user = ""  # The accepted user (empty for `default`) and password.
         self.password = ""
+        self.has_timed_out = False
+        self.on_notice: Callable[[], None] | None = None
 
     @property
     def is_open(self) -> bool:
@@ -94,6 +104,9 @@ class ServerConnection(asyncio.Protocol):
                 raise ProtocolError(b"the reply is too large")
             self._decoder.feed(data)
             while not isinstance(reply := self._decoder.next(), NeedMore):
+                if isinstance(reply, Push) and self.on_notice is not None:
+                    self.on_notice()
+                    continue
                 if not self._waiting:
                     raise ProtocolError(b"a reply to nothing")
                 future = self._waiting.popleft()
@@ -152,8 +165,9 @@ class ServerConnection(asyncio.Protocol):
             async with asyncio.timeout(deadline_s):
                 return await future
         except TimeoutError:
+            self.has_timed_out = True
             self.close()
-            raise ConnectionFailed("timed out") from None
+            raise NoAnswer(TIMED_OUT) from None
 
     def _fail(self, error: ConnectionFailed) -> None:
         while self._waiting:
@@ -206,11 +220,12 @@ async def connect(
             await _log_in(connection, passwords)
     except TimeoutError:
         connection.close()
-        raise ConnectionFailed("timed out") from None
+        raise NoAnswer(TIMED_OUT) from None
     except ConnectionRefusedError:
         raise ConnectionFailed(CONNECTION_REFUSED) from None
     except OSError as error:
-        raise ConnectionFailed(f"cannot connect: {error.strerror or error}") from error
+        kind = NoAnswer if error.errno == errno.EHOSTUNREACH else ConnectionFailed
+        raise kind(f"cannot connect: {error.strerror or error}") from error
     except (CommandRefused, asyncio.CancelledError):
         connection.close()
         raise
@@ -255,9 +270,18 @@ async def _check_identity(connection: ServerConnection, reserved: Reply) -> None
 
 
 class ConnectionPool:
-    """The open connections by Pod uid. Calls `on_closed` with the uid when a server closes one."""
+    """The open connections by Pod uid.
 
-    def __init__(self, on_closed: Callable[[str], None]) -> None:
+    Calls `on_closed` with the uid when a server closes its connection, and `on_notice` when a server reports
+    a change or answers again.
+    """
+
+    def __init__(
+        self, on_closed: Callable[[str], None], on_notice: Callable[[str], None] = lambda uid: None
+    ) -> None:
+        self._on_notice = on_notice
+        # The servers that have missed a deadline, each with its latest attempt to reconnect.
+        self._overdue: dict[str, asyncio.Task[None] | None] = {}
         self._on_closed = on_closed
         self._connections: dict[str, ServerConnection] = {}
         self._connecting: dict[str, asyncio.Lock] = {}
@@ -271,6 +295,41 @@ class ConnectionPool:
 
         The password that worked last is tried first. Raises ConnectionFailed or CommandRefused.
         """
+        known = self._connections.get(address.uid)
+        if address.uid in self._overdue or (known is not None and known.has_timed_out):
+            await self._wait_briefly(address, list(passwords))
+        try:
+            return await self._open(address, passwords)
+        except NoAnswer:
+            self._overdue.setdefault(address.uid, None)
+            raise
+
+    async def _wait_briefly(self, address: Address, passwords: list[str]) -> None:
+        """Raise NoAnswer unless an overdue server answers at once. The attempt goes on afterwards."""
+        attempt = self._overdue.get(address.uid)
+        if attempt is None or attempt.done():
+            attempt = self._overdue[address.uid] = asyncio.create_task(self._reconnect(address, passwords))
+        await asyncio.wait([attempt], timeout=OVERDUE_WAIT_S)
+        if address.uid in self._overdue:
+            raise NoAnswer(TIMED_OUT)
+
+    async def _reconnect(self, address: Address, passwords: list[str]) -> None:
+        try:
+            await self._open(address, passwords)
+        except NoAnswer:
+            return
+        except (ConnectionFailed, CommandRefused):
+            pass  # A refusal is an answer too, and `get` reports it.
+        self._overdue.pop(address.uid, None)
+        self._on_notice(address.uid)
+
+    def subscribe(self, connection: ServerConnection) -> None:
+        """Ask a server for its notifications, once per connection."""
+        if connection.on_notice is None and connection.is_open:
+            connection.on_notice = partial(self._on_notice, connection.address.uid)
+            connection.send("REDOUBT", "NOTIFY")
+
+    async def _open(self, address: Address, passwords: Iterable[str]) -> ServerConnection:
         async with self._connecting.setdefault(address.uid, asyncio.Lock()):
             connection = self._connections.get(address.uid)
             if connection is None or not connection.is_open:
@@ -301,12 +360,14 @@ class ConnectionPool:
         connection = self._connections.pop(uid, None)
         self._connecting.pop(uid, None)
         self._accepted.pop(uid, None)
+        if attempt := self._overdue.pop(uid, None):
+            attempt.cancel()
         if connection is not None:
             connection.close()
 
     def close(self) -> None:
         """Close all connections."""
-        for uid in list(self._connections):
+        for uid in [*self._connections, *self._overdue]:
             self.drop(uid)
 
     def _connection_closed(self, uid: str) -> None:

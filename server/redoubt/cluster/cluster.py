@@ -25,7 +25,9 @@ from redoubt.cluster.failover.election import Election
 from redoubt.cluster.failover.manual_failover import ManualFailover
 from redoubt.cluster.failover.roles import Roles
 from redoubt.cluster.failover.voting import Voter
+from redoubt.cluster.failover.witness_lease import WitnessLease
 from redoubt.cluster.failover.write_fence import PROBE_DIVISOR, STALL_DIVISOR, WriteFence
+from redoubt.cluster.managed.notifications import Notifications
 from redoubt.cluster.managed.role import ManagedRole
 from redoubt.cluster.migration.context import MigrationContext
 from redoubt.cluster.migration.manager import Migrations
@@ -33,6 +35,7 @@ from redoubt.cluster.model import nodes_conf
 from redoubt.cluster.model.nodes import MASTER, MYSELF, NOFAILOVER, ClusterNode, new_id
 from redoubt.cluster.model.ports import own_bus_port, own_ports
 from redoubt.cluster.model.topology import Topology
+from redoubt.cluster.model.witnesses import Witnesses
 from redoubt.cluster.redirect_port import RedirectPort
 from redoubt.cluster.routing import Routing
 from redoubt.cluster.sentinel.port import SentinelPort
@@ -81,13 +84,23 @@ class Cluster(ClusterRouter):
         sweeper = SlotSweeper(state, self.topology)
         self.claims = SlotClaims(state, self.topology, self.bus, self.file, self.roles, sweeper)
         self.voter = Voter(state, self.topology, self.bus, self.file)
+        self.lease = WitnessLease(self.topology, self.gossip, self.file, now_ms)
+        self.notifications = Notifications(state, self.gossip.watchlist)
         self.election = Election(
-            state, self.topology, self.bus, self.file, self.gossip, self.claims, self.roles, self.voter
+            state,
+            self.topology,
+            self.bus,
+            self.file,
+            self.gossip,
+            self.claims,
+            self.roles,
+            self.voter,
+            self.lease,
         )
         self.manual_failover = ManualFailover(
             state, self.topology, self.bus, self.gossip, self.claims, self.election
         )
-        self.fence = WriteFence(state, self.topology, self.gossip, now_ms)
+        self.fence = WriteFence(state, self.topology, self.gossip, self.lease, now_ms)
         member = Member(state, self.topology, self.file, self.settle)
         self.synchronous = SynchronousShard(member, self.manual_failover, self.fence, self.failures)
         self.election.guard = self.synchronous.takeover
@@ -229,6 +242,11 @@ class Cluster(ClusterRouter):
         is_confirmed = self.fence.is_confirmed(self.state.now_ms)
         return is_confirmed and self.role.is_assigned and self.topology.myself.is_master
 
+    def disk_stalled(self, stall_ms: int) -> None:
+        # A synchronous write is acknowledged only after a replica has confirmed it.
+        if self.fence.could_be_replaced_in(stall_ms) and not self.state.replication.synchronous.is_on:
+            self.state.close_unanswered()
+
     def is_changing_owner(self, key: bytes) -> bool:
         return key_slot(key) in self.routing.held
 
@@ -284,6 +302,8 @@ class Cluster(ClusterRouter):
         self.bus.limit_buffers()
         self.gossip.tick(now_ms)
         self.failures.check_timeouts(now_ms)
+        self.lease.tick(self.role.may_listen() and not self.is_terminating, now_ms)
+        self.notifications.tick(self.roles.changes, now_ms)
         if self.role.is_assigned:
             self.fence.tick(now_ms)
         self._update_failover_blocker()
@@ -374,6 +394,8 @@ class Cluster(ClusterRouter):
                 self.fence.lift()
             # Announce immediately. A voter that does not know this replica's master cannot elect the replica.
             self.gossip.announce(now_ms)
+        if self.role.is_assigned:
+            self.fence.limit_to_lease()
         if self.synchronous.is_used():
             self.synchronous.settle(now_ms)
         if self.state.sites.is_active:
@@ -442,6 +464,7 @@ class Cluster(ClusterRouter):
         topology.importing.clear()
         topology.set_owners(ALL_SLOTS, None)
         topology.set_voters([], 0)
+        topology.witnesses = Witnesses(0, [], [])
         for node in list(topology.nodes.values()):
             if node is not myself:
                 self.membership.remove(node)

@@ -48,15 +48,22 @@ class MessageHandler(BusHandler):
 
     def link_lost(self, node: ClusterNode, was_alive: bool, now_ms: int) -> None:
         """Redial immediately. If the process is gone, its kernel refuses the connection."""
+        node.has_hung_up = True
         if was_alive and not node.flags & (NOADDR | HANDSHAKE):
             self.cluster.gossip.dial(node, now_ms)
 
     def refused(self, node: ClusterNode, now_ms: int) -> None:
+        self.cluster.lease.refused(node, now_ms)
         self.cluster.failures.refused(node, now_ms)
         self.cluster.voter.connection_refused(node, now_ms)
 
     def pinged_while_busy(self, link: BusLink, now_ms: int) -> None:
-        self.cluster.gossip.pong(link, link.node, None, now_ms)
+        cluster, node = self.cluster, link.node
+        assert node is not None
+        cluster.lease.note_return(node, now_ms)
+        cluster.fence.limit_to_lease()
+        is_confirmed = cluster.lease.confirm(node, node.node_id, now_ms)
+        cluster.gossip.pong(link, node, None, now_ms, 0 if is_confirmed else messages.MARK_STALE_CLAIM)
 
     def settle(self, now_ms: int) -> None:
         self.cluster.settle(now_ms)
@@ -95,6 +102,7 @@ class MessageHandler(BusHandler):
         sender.data_epoch = message.data_epoch
         sender.sentinel_port = message.sentinel_port
         sender.voters_version = message.voters_version
+        cluster.lease.heard(sender, message, now_ms)
         if message.shard_id or message.is_redoubt:
             # Redis 7.0 logs a warning for any extension but the hostname. Redis 7.2 sends its shard ID.
             sender.understands_extensions = True
@@ -126,6 +134,8 @@ class MessageHandler(BusHandler):
             is_stale = cluster.claims.newer_owner(message.slots, message.config_epoch, sender) is not None
             is_stale = is_stale or cluster.voter.is_being_replaced(sender, message.config_epoch, now_ms)
             mark_flags = messages.MARK_STALE_CLAIM if is_stale else 0
+        if not cluster.lease.confirm(sender, message.sender, now_ms):
+            mark_flags = messages.MARK_STALE_CLAIM
         cluster.gossip.pong(link, sender, message, now_ms, mark_flags)
         if sender is None:
             if is_meet and message.sender != cluster.topology.myself.node_id:
@@ -155,10 +165,12 @@ class MessageHandler(BusHandler):
             cluster.bus.attach_inbound(node)
         node.pong_received_ms = now_ms
         node.ping_sent_ms = 0
+        node.has_hung_up = False
         if sent_ms > node.recheck_ms:
             node.recheck_ms = 0
         if not message.mark_flags & messages.MARK_STALE_CLAIM:
             node.answered_ms = max(node.answered_ms, sent_ms)
+            cluster.lease.answered(node, now_ms)
         if cluster.topology.myself.master is node:
             cluster.manual_failover.master_answered(message, sent_ms, now_ms)
         self._apply_heartbeat(node, message, now_ms)
@@ -217,6 +229,10 @@ class MessageHandler(BusHandler):
         """Handle the message types that require a known sender."""
         cluster = self.cluster
         kind = message.kind
+        if kind in (messages.FAIL, messages.AUTH_REQUEST, messages.AUTH_ACK) and cluster.lease.excludes(
+            sender
+        ):
+            return  # The other side of a broken tie has no say in elections.
         if kind == messages.FAIL:
             cluster.failures.apply_fail(sender, message.about, now_ms)
         elif kind == messages.UPDATE:

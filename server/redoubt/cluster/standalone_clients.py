@@ -16,7 +16,7 @@ costs the client one attempt, of three or more by default. For later connections
 replica and answers writes with READONLY. If the name switches early, the candidate postpones writes until its
 promotion.
 
-A master serves only while it owns all slots. With `REDOUBT VOTERS`, writes wait while the write fence is
+A master serves only while it owns all slots. With voters or witnesses, writes wait while the write fence is
 engaged. Once the majority counts as lost, the writing client is disconnected and may find the successor.
 
 A client that has used a CLUSTER or REDOUBT command can find the master by itself and stays connected,
@@ -101,7 +101,7 @@ class StandaloneClients:
         if was_candidate and not self.is_candidate:
             pauses.retry_postponed(self.state)
         self.is_steady = not (self.is_candidate or self.succeeded_ms or self._lacks_slots())
-        is_asked = not self.is_steady or self.fence.needs_quorum()
+        is_asked = not self.is_steady or self.fence.is_needed()
         if bool(self.state.gates & GATE_CLUSTER) != is_asked:
             self.state.set_gate(GATE_CLUSTER, is_asked)
 

@@ -68,6 +68,9 @@ class ClusterHook:
         """Return whether this node is a master and no replica can have been elected in its place."""
         return True
 
+    def disk_stalled(self, stall_ms: int) -> None:
+        """Drop the unsent replies if a replica may have been promoted while a write to the AOF blocked."""
+
     def is_changing_owner(self, key: bytes) -> bool:
         """Return whether the key must not change, because its slot is being handed over right now."""
         return False

@@ -281,8 +281,12 @@ class Runtime(Reactor):
         state = self.node.state
         state.replication.before_flush(self.now_ms)
         if state.log.is_dirty:
+            began_us = _clock_us()
             state.log.flush(self.now_ms)
             self.perform_pending()
+            stall_ms = (_clock_us() - began_us) // 1000
+            if stall_ms and state.cluster is not None:
+                state.cluster.disk_stalled(stall_ms)
 
     def tick(self) -> None:
         """Run the node's periodic work, and schedule the next tick."""

@@ -90,6 +90,7 @@ async def commands_of_the_operator() -> list[list[str]]:
         do.AssignMaster(target, 1, 1, ""),
         do.AssignReplica(target, 1, 1, NODE, ""),
         do.NameVoters(target, 1, 1, (NODE,), ""),
+        do.NameWitnesses(target, 1, 1, (), (), ""),
         do.AddSlots(target, SLOTS, ""),
         do.Meet(target, "127.0.0.1", 6379, 16379, ""),
         do.Forget(target, NODE, ""),

@@ -52,6 +52,7 @@ class Draft:
     can_create_pods: bool = True  # False while an object that Pods mount is foreign or unusable.
     switchover: Mapping[str, Any] | None = None  # status.lastSwitchover, if it changes.
     override: Mapping[str, Any] | None = None  # status.lastDataLossOverride, if it changes.
+    tie_breaker: Mapping[str, Any] | None = None  # status.tieBreaker, if it changes.
     site_requests: dict[str, Mapping[str, Any]] = field(default_factory=dict)  # Changed rows of status.sites.
     journal: MigrationJournal | None = None  # Slot migrations to record. None: unchanged.
     removing: set[int] = field(default_factory=set)  # Empty shards to remove. Never iterated.

@@ -6,8 +6,9 @@ The servers elect a master by themselves. The operator adds what Kubernetes know
    can vote, and REDOUBT ROLE otherwise.
 2. The master is only unreachable. With three or more voters (masters, or the members in voters.py), the
    servers decide. With fewer, or without a majority, a dead master looks like a network partition, so the
-   operator promotes no replica. A refused connection is different: if the replicas have also lost their
-   links, the process has exited, and the operator does not wait for the kubelet.
+   operator promotes a replica only after the tie-breaker has fenced the master (fenced.py). A refused
+   connection is different: if the replicas have also lost their links, the process has exited, and the
+   operator does not wait for the kubelet.
 3. No replica is synced. The operator waits until it has observed every possible copy, and then promotes the
    newest, which may be the master that yielded. If that copy lacks writes, the status first records the loss.
 4. No member has data. The operator first records the loss in the status. The next reconcile restarts the
@@ -19,11 +20,13 @@ from typing import Final
 from redoubt_operator.model.actions import AssignMaster, ForceFailover, Forget
 from redoubt_operator.model.conditions import SlotsCovered
 from redoubt_operator.model.observation import CONNECTION_REFUSED, Phase, Unknown
+from redoubt_operator.model.tie_breaker import read_record
 from redoubt_operator.plan.core.conditions import age_s, unavailable_s
 from redoubt_operator.plan.core.deletion_hints import deletion_hint, describe_copies
 from redoubt_operator.plan.core.draft import SOON_S, WAITING_S, Blocker, Draft, target
 from redoubt_operator.plan.core.messages import counted, sentences
 from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Shard
+from redoubt_operator.plan.failover.fenced import replace_fenced_master
 from redoubt_operator.plan.failover.first_master import assign_slots, first_master
 from redoubt_operator.plan.failover.voters import VOTERS_MIN, voter_ids
 
@@ -39,7 +42,7 @@ QUORUM_MASTERS_MIN: Final = 3  # With fewer masters, the survivors of a partitio
 def fail_over(view: ClusterView, shard: Shard, draft: Draft, now_s: float) -> None:
     """Promote the shard's next master, or report what the failover is waiting for."""
     draft.requeue(WAITING_S)
-    if best := best_replica(shard):
+    if best := best_replica(shard, read_record(view.seen.status).excluded_ids):
         promote_replica(view, shard, best, draft, now_s)
     elif not shard.is_complete:
         unreachable = [one for one in shard.servers if one.state is ServerState.UNREACHABLE]
@@ -63,9 +66,10 @@ def fail_over(view: ClusterView, shard: Shard, draft: Draft, now_s: float) -> No
         promote_newest_copy(view, shard, draft)
 
 
-def best_replica(shard: Shard) -> Server | None:
-    """Return the synced replica with the newest data."""
+def best_replica(shard: Shard, excluded_ids: frozenset[str] = frozenset()) -> Server | None:
+    """Return the synced replica with the newest data. An excluded replica is the last choice."""
     candidates = [one for one in shard.servers if one.is_synced_replica and one.is_staying]
+    candidates = [one for one in candidates if one.node_id not in excluded_ids] or candidates
     # Members are read one by one. A replica may already follow a sibling that was read before it won.
     node_ids = {one.node_id for one in candidates}
     return min(candidates, key=lambda one: (_master_id(one) in node_ids, _newest_first(one)), default=None)
@@ -150,9 +154,11 @@ def _master_id(replica: Server) -> str:
 
 
 def promote_replica(view: ClusterView, shard: Shard, best: Server, draft: Draft, now_s: float) -> None:
-    """Promote a synced replica if the master is certainly dead."""
+    """Promote a synced replica if the master is certainly dead or fenced."""
     death = proof_of_master_death(view, shard)
     if not death:
+        if replace_fenced_master(view, shard, best, draft):
+            return
         if obstacle := _election_obstacle(view, now_s):
             unreachable = [one for one in shard.servers if one.state is ServerState.UNREACHABLE]
             draft.block(

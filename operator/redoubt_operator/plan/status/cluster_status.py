@@ -37,6 +37,7 @@ from redoubt_operator.plan.core.origin import copy_note, describe_identity
 from redoubt_operator.plan.core.view import ClusterView
 from redoubt_operator.plan.durability.report import durability_events, durability_states
 from redoubt_operator.plan.failover.promotion import COPIES_NOT_SEEN, STARTUP_S
+from redoubt_operator.plan.failover.tie_breaker import tie_breaker_note
 from redoubt_operator.plan.members.volume_replacement import replaced_volumes
 from redoubt_operator.plan.network.external_access import external_address
 from redoubt_operator.plan.owned.api_errors import optional_secret_notes
@@ -171,6 +172,7 @@ def _optional_fields(
         "maintenance": describe_maintenance(spec, view, draft),
         "lastSwitchover": draft.switchover or seen.status.get("lastSwitchover"),
         "lastDataLossOverride": draft.override or seen.status.get("lastDataLossOverride"),
+        "tieBreaker": draft.tie_breaker or seen.status.get("tieBreaker"),
         "pausedUpdate": view.update_pause,
         "memberMoves": describe_member_moves(view, draft),
         "surge": describe_surge(view),
@@ -184,6 +186,7 @@ def _notes(spec: ClusterSpec, view: ClusterView) -> list[str]:
     """Return the limitations that do not block the operator."""
     notes = (
         NODES_UNREADABLE if view.nodes is None else "",
+        tie_breaker_note(spec),
         rotation_note(spec, view.seen),
         connection_secret_note(view.seen),
         *optional_secret_notes(view),

@@ -41,7 +41,7 @@ def _add_template_rules(template: dict[str, Any]) -> None:
         value = {
             "type": "string",
             "maxLength": VALUE_LENGTH_MAX,
-            "description": "Must differ from the values that the operator uses.",
+            "description": "Must differ from the operator's values.",
             **_rule(
                 f"!self.matches('{reserved.pattern}')",
                 message=f"the {reserved.key} {reserved.problem}",

@@ -56,6 +56,11 @@ def status_schema() -> Schema:
             "autoscaling": _autoscaling_schema(),
             "cache": _cache_schema(),
             "sites": sites_status_schema(),
+            "tieBreaker": {
+                "type": "object",
+                "description": "Failure domain and lease state of each member.",
+                "x-kubernetes-preserve-unknown-fields": True,
+            },
             "externalAddress": text(
                 "`HOST:PORT` seed address for external clients. Present only with `spec.expose`."
             ),

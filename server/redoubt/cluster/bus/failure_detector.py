@@ -72,7 +72,7 @@ class FailureDetector:
         self.suspect_at_once(node, now_ms)
 
     def suspect_at_once(self, node: ClusterNode, now_ms: int) -> None:
-        """Suspect a node on evidence rather than on a timeout, and report to the voters immediately."""
+        """Suspect a node, and report to the voters immediately."""
         if node.is_suspected or node is self.topology.myself:
             return
         self.suspect(node, now_ms)
@@ -108,7 +108,11 @@ class FailureDetector:
             if node.flags & (MYSELF | NOADDR | HANDSHAKE) or not node.ping_sent_ms:
                 continue
             silence_ms = min(now_ms - node.ping_sent_ms, now_ms - node.heard_ms)
-            if silence_ms > timeout_ms:
+            if silence_ms <= timeout_ms:
+                continue
+            if node.owns_slots and not self.topology.is_large:
+                self.suspect_at_once(node, now_ms)  # The next regular PING could delay the election by 1.5 s.
+            else:
                 self.suspect(node, now_ms)
         self.gossip.report_to_collectors(now_ms)
 

@@ -10,6 +10,7 @@ Redis has none of these commands. See docs/development/protocol-extensions.md.
 from __future__ import annotations
 
 import logging
+import re
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
@@ -22,6 +23,7 @@ from redoubt.cluster.failover.stale_copy import may_be_stale
 from redoubt.cluster.managed.bootstrap_marker import bootstrap_marker
 from redoubt.cluster.managed.switchover import SWITCHOVER_TIMEOUT_MS, Switchover, SwitchoverWaiter, outcome
 from redoubt.cluster.model.ports import replication_port
+from redoubt.cluster.model.witnesses import Witnesses
 from redoubt.command_table.declare import (
     ADMIN,
     ALLOW_BUSY,
@@ -50,6 +52,8 @@ VOTERS_MIN: Final = 3
 VOTERS_VERSION_MAX: Final = 2**31 - 1
 BAD_VERSION: Final = b"ERR the voter list version must be a number from 1 to %d" % VOTERS_VERSION_MAX
 MASTERS_VOTE: Final = b"ERR REDOUBT VOTERS requires cluster-protocol no"
+OTHER_WITNESSES: Final = b"STALE this node has witness list version %d"
+NODE_ID: Final = re.compile(rb"[0-9a-f]{40}")
 NOT_MASTER: Final = ErrorReply(b"ERR this node is not a master that owns slots")
 log = logging.getLogger("redoubt")
 
@@ -127,6 +131,8 @@ def status_pairs(cluster: Cluster, now_ms: int) -> list[tuple[str, str | int]]:
         ("linked-replicas", replication.successor_count()),
         ("voters-version", topology.voters_version),
         ("voters", ",".join(topology.voter_ids)),
+        *cluster.lease.status(now_ms),
+        ("unanswered", cluster.notifications.describe(now_ms)),
         ("databases", len(cluster.state.keyspaces)),
         ("highest-database", max([one.database for one in cluster.state.keyspaces if len(one)], default=0)),
         ("bootstrap-marker", bootstrap_marker(cluster.state.keyspaces[0])),
@@ -177,7 +183,7 @@ def reserve(ctx: Session, argv: list[bytes]) -> Reply:
 
 @command(
     "REDOUBT ROLE",
-    "<MASTER | REPLICA> config-epoch lease-transitions [node-id] [FORCE-NEWEST]",
+    "<MASTER | REPLICA> config-epoch lease-transitions [node-id] [FORCE-NEWEST] [TIE-BREAK version]",
     group=CLUSTER,
     flags=ADMIN | STALE,
     since="7.2.0",
@@ -191,11 +197,13 @@ def role(ctx: Session, argv: list[bytes]) -> Reply:
     lease_transitions = integer(argv[4])
     rest = argv[5:]
     if kind == b"MASTER":
+        breaks_tie = _breaks_tie(cluster, rest)
+        rest = rest[:-2] if breaks_tie else rest
         if rest and (len(rest) > 1 or rest[0].upper() != b"FORCE-NEWEST"):
             raise CommandError(SYNTAX_ERROR)
         prove = partial(cluster.synchronous.refusal, ctx, argv)
         answer = cluster.role.assign_master(
-            epoch_seen, lease_transitions, bool(rest), ctx.state.now_ms, prove
+            epoch_seen, lease_transitions, bool(rest), ctx.state.now_ms, prove, breaks_tie
         )
         if answer is NO_REPLY:
             return answer  # the next event retries the command
@@ -274,8 +282,61 @@ def voters(ctx: Session, argv: list[bytes]) -> Reply:
 
 
 @command(
+    "REDOUBT WITNESSES",
+    "version lease-transitions [node-id [node-id ...]] [EXCLUDE node-id [node-id ...]]",
+    group=CLUSTER,
+    flags=ADMIN | NOSCRIPT | LOADING | STALE,
+    since="7.2.0",
+    complexity="O(N) where N is the number of nodes",
+    summary="Set the nodes that renew this node's lease, and the nodes whose leases it revokes.",
+)
+def witnesses(ctx: Session, argv: list[bytes]) -> Reply:
+    cluster, now_ms = _managed_cluster(ctx), ctx.state.now_ms
+    version, lease_transitions = integer(argv[2]), integer(argv[3])
+    if version < 1:
+        raise CommandError(b"ERR the witness list version must be positive")
+    words = [word.lower() for word in argv[4:]]
+    split = words.index(b"exclude") if b"exclude" in words else len(words)
+    wanted = Witnesses(version, _peer_ids(cluster, words[:split]), _peer_ids(cluster, words[split + 1 :]))
+    if version < cluster.topology.witnesses.version:
+        raise CommandError(OTHER_WITNESSES % cluster.topology.witnesses.version)
+    answer = cluster.role.raise_lease(lease_transitions)
+    if answer is OK:
+        master = cluster.topology.myself.master
+        if master is not None and cluster.lease.excludes(master):
+            cluster.manual_failover.cancel()  # A forced election belongs to the previous version.
+        cluster.lease.configure(wanted)
+        if cluster.role.is_assigned:
+            cluster.fence.tick(now_ms)
+    cluster.settle(now_ms)
+    return answer
+
+
+def _peer_ids(cluster: Cluster, words: list[bytes]) -> list[str]:
+    """Parse node IDs. They may be unknown, because gossip can be slower than the operator."""
+    for word in words:
+        if not NODE_ID.fullmatch(word) or word.decode() == cluster.topology.myself.node_id:
+            raise CommandError(b"ERR expected the ID of another node, which has 40 hexadecimal digits")
+    return sorted({word.decode() for word in words})
+
+
+@command(
+    "REDOUBT NOTIFY",
+    "",
+    group=CLUSTER,
+    flags=ADMIN | NOSCRIPT | LOADING | STALE | NO_MULTI | ALLOW_BUSY,
+    since="7.2.0",
+    complexity="O(1)",
+    summary="Request a push message whenever this node's role or its reachable peers change.",
+)
+def notify(ctx: Session, argv: list[bytes]) -> Reply:
+    _managed_cluster(ctx).notifications.subscribe(ctx)
+    return OK
+
+
+@command(
     "REDOUBT FAILOVER",
-    "master-id",
+    "master-id [TIE-BREAK version]",
     group=CLUSTER,
     flags=CHANGES,
     since="7.2.0",
@@ -284,7 +345,10 @@ def voters(ctx: Session, argv: list[bytes]) -> Reply:
 )
 def conditional_failover(ctx: Session, argv: list[bytes]) -> Reply:
     """Refuse a late request, which would depose an election's winner and discard the winner's writes."""
-    master = _managed_cluster(ctx).topology.myself.master
+    cluster = _managed_cluster(ctx)
+    if len(argv) != (5 if _breaks_tie(cluster, argv[3:]) else 3):
+        raise CommandError(SYNTAX_ERROR)
+    master = cluster.topology.myself.master
     if master is not None and master.node_id.encode() != argv[2]:
         raise CommandError(b"STALE the master of this replica is now node %b" % master.node_id.encode())
     return failover(ctx, [b"CLUSTER", b"FAILOVER", b"FORCE"])
@@ -321,6 +385,15 @@ def handover(ctx: Session, argv: list[bytes]) -> Reply:
         return outcome(switchover)
     cluster.role.switchovers.append(SwitchoverWaiter(ctx, switchover))
     return NO_REPLY
+
+
+def _breaks_tie(cluster: Cluster, options: list[bytes]) -> bool:
+    """Return whether the options end with TIE-BREAK. Raise STALE if the operator has decided again since."""
+    if len(options) < 2 or options[-2].upper() != b"TIE-BREAK":
+        return False
+    if integer(options[-1]) != cluster.topology.witnesses.version:
+        raise CommandError(OTHER_WITNESSES % cluster.topology.witnesses.version)
+    return True
 
 
 def _managed_cluster(ctx: Session) -> Cluster:

@@ -33,6 +33,7 @@ from redoubt.cluster.failover.guard import PromotionGuard
 from redoubt.cluster.failover.roles import Roles
 from redoubt.cluster.failover.stale_copy import candidate_objection
 from redoubt.cluster.failover.voting import Voter
+from redoubt.cluster.failover.witness_lease import WitnessLease
 from redoubt.cluster.model.nodes import NOFAILOVER, ClusterNode
 from redoubt.cluster.model.topology import Topology
 from redoubt.cluster.wire import messages
@@ -73,6 +74,7 @@ class Election:
         claims: SlotClaims,
         roles: Roles,
         voter: Voter,
+        lease: WitnessLease,
     ) -> None:
         self.state = state
         self.topology = topology
@@ -82,6 +84,7 @@ class Election:
         self.claims = claims
         self.roles = roles
         self.voter = voter
+        self.lease = lease
         self.guard = PromotionGuard()  # replaced by `Cluster`
         self.phase = IDLE
         self.epoch = 0
@@ -155,6 +158,7 @@ class Election:
         myself = self.topology.myself
         master = myself.master
         is_forced = self.is_forced and not self.state.replication.out_of_sync
+        is_forced = is_forced and self.lease.permits_candidacy(now_ms)
         if not myself.is_replica or master is None or not master.slots or not master.is_failed:
             self.refusal = ""
             return is_forced and master is not None and master.slots != 0
@@ -174,6 +178,8 @@ class Election:
             return "this replica is out of sync"
         if blocker := self.blocker():
             return blocker
+        if not self.lease.permits_candidacy(now_ms):
+            return "no witness confirms this replica"
         if self.topology.voter_ids and (objection := self._objection_of_voter(now_ms)):
             return objection
         factor = config.cluster_replica_validity_factor

@@ -88,6 +88,7 @@ class ManualFailover:
     def take_over(self) -> None:
         """Take the slots under a new epoch without a vote (TAKEOVER)."""
         self.cancel()
+        self.election.lease.waive()
         topology = self.topology
         topology.current_epoch = topology.config_epoch_max() + 1
         self.election.promote(topology.current_epoch)
@@ -175,13 +176,24 @@ class ManualFailover:
         """Enforce the timeout, keep the replica informed, and check the offset."""
         if not self.is_in_progress:
             return
-        if now_ms >= self.deadline_ms:
+        if now_ms >= self.deadline_ms and not self._may_have_been_replaced(now_ms):
             log.warning("Manual failover timed out.")
             self.cancel()
             return
         if self.successor is not None and not self.successor.ping_sent_ms:
             self.gossip.ping(self.successor, now_ms)
         self.check_offset(now_ms)
+
+    def _may_have_been_replaced(self, now_ms: int) -> bool:
+        """Return whether this master has voted for its successor, and must still wait for the result.
+
+        The vote completes a majority that the other voters know nothing of, so the write fence cannot help.
+        """
+        myself, successor = self.topology.myself, self.successor
+        if successor is None or successor.is_gone or myself.voted_epoch <= myself.config_epoch:
+            return False
+        extension_ms = self.state.config.cluster_manual_failover_timeout * (PAUSE_FACTOR - 1)
+        return successor.answered_ms <= myself.voted_ms and now_ms < self.deadline_ms + extension_ms
 
     def next_tick_ms(self, now_ms: int) -> int:
         """Return when the next early tick is due, or 0."""

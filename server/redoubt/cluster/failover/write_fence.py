@@ -8,6 +8,7 @@ owner. The fence engages:
   master)
 - when the event loop stalled for half the node timeout, because a frozen process wakes up with an old view
 - when too many voters refuse connections or are suspected
+- when the witness lease ends (`witness_lease.py`), until the lease is renewed
 
 Writes are paused, not refused, and later succeed or receive MOVED. The fence lifts once a majority has
 answered a PING sent after the fence engaged, without flagging the claim as stale. If the cluster state
@@ -24,6 +25,7 @@ from typing import Final
 
 from redoubt.clients import pauses
 from redoubt.cluster.bus.gossip import Gossip
+from redoubt.cluster.failover.witness_lease import FOREVER_MS, WitnessLease
 from redoubt.cluster.model.nodes import ClusterNode
 from redoubt.cluster.model.topology import Topology
 from redoubt.state.server import ServerState
@@ -37,7 +39,6 @@ PROBE_DIVISOR: Final = 3
 STALL_DIVISOR: Final = 2
 # Keep contact with at least this many voters, even if a majority needs fewer.
 VOTERS_HEARD_MIN: Final = 16
-FOREVER_MS: Final = 1 << 62
 # While the fence is engaged, voters that have not answered are pinged at this interval.
 PROBE_AGAIN_MS: Final = 100
 log = logging.getLogger("redoubt")
@@ -46,10 +47,13 @@ log = logging.getLogger("redoubt")
 class WriteFence:
     """Pauses this master's writes until a majority confirms its slots."""
 
-    def __init__(self, state: ServerState, topology: Topology, gossip: Gossip, now_ms: int) -> None:
+    def __init__(
+        self, state: ServerState, topology: Topology, gossip: Gossip, lease: WitnessLease, now_ms: int
+    ) -> None:
         self.state = state
         self.topology = topology
         self.gossip = gossip
+        self.lease = lease
         # A write after this time must call `engage_if_expired` first.
         self.deadline_ms = FOREVER_MS
         self.times_engaged = 0
@@ -71,19 +75,37 @@ class WriteFence:
     def tick(self, now_ms: int) -> None:
         """Probe the voters, advance the deadline, and engage the fence if the deadline has passed."""
         self.engage_if_expired(now_ms)
-        if not self.needs_quorum():
+        if not self.is_needed():
             self.lift()
             self.deadline_ms = FOREVER_MS
             return
-        self._probe(now_ms)
+        self.answered(now_ms)  # The witnesses or the voters may have changed.
+        if self.needs_quorum():
+            self._probe(now_ms)
+        self.deadline_ms = min(self._majority_deadline_ms(now_ms), self.lease.end_ms())
+        self.engage_if_expired(now_ms)
+
+    def _majority_deadline_ms(self, now_ms: int) -> int:
+        if not self.needs_quorum():
+            return FOREVER_MS
         timeout_ms = self.state.config.cluster_node_timeout
         silence_ms = timeout_ms * SILENCE_SHARE[0] // SILENCE_SHARE[1]
-        self.deadline_ms = min(self._heard_majority_ms() + silence_ms, now_ms + timeout_ms // STALL_DIVISOR)
-        self.engage_if_expired(now_ms)
+        return min(self._heard_majority_ms() + silence_ms, now_ms + timeout_ms // STALL_DIVISOR)
+
+    def limit_to_lease(self) -> None:
+        """Apply a lease that has become necessary since the last tick, which a freeze could delay."""
+        if self.deadline_ms == FOREVER_MS and self.topology.witnesses.node_ids and self.is_needed():
+            self.deadline_ms = self.lease.end_ms()
+
+    def could_be_replaced_in(self, stall_ms: int) -> bool:
+        """Return whether a stall of this length lets the others promote a replica."""
+        if not self.is_needed() or not self.topology.myself.replicas:
+            return False
+        return stall_ms > self.state.config.cluster_node_timeout * SILENCE_SHARE[0] // SILENCE_SHARE[1]
 
     def engage_if_expired(self, now_ms: int) -> bool:
         """Engage the fence if the deadline has passed. Return whether the fence is engaged."""
-        if now_ms > self.deadline_ms and not self.is_engaged and self.needs_quorum():
+        if now_ms > self.deadline_ms and not self.is_engaged and self.is_needed():
             self.engage(now_ms)
         return self.is_engaged
 
@@ -108,7 +130,8 @@ class WriteFence:
         self._engaged_ms = now_ms
         self._asked_ms = now_ms
         self.times_engaged += 1
-        log.warning("Pausing writes until a majority of the masters confirms this master's slots.")
+        awaited = "a witness or the operator" if now_ms > self.lease.end_ms() else "a majority of the masters"
+        log.warning("Pausing writes until %s confirms this master's slots.", awaited)
         pauses.pause(self.state, PAUSE_REASON, False, 0)
         for voter in self._others():
             self.gossip.ping(voter, now_ms)
@@ -129,17 +152,25 @@ class WriteFence:
         """Lift the fence if a majority has answered. The caller has already set the voter's `answered_ms`."""
         if not self.is_engaged:
             return
-        if not self.needs_quorum():
+        if not self.is_needed():
             self.lift()
             return
+        lease_end_ms = self.lease.end_ms()
         answers = [voter for voter in self._others() if voter.answered_ms >= self._engaged_ms]
-        if len(answers) >= self._others_needed():
+        if len(answers) >= self._others_needed() and now_ms <= lease_end_ms:
             self.lift()
-            self.deadline_ms = now_ms + self.state.config.cluster_node_timeout // STALL_DIVISOR
+            stall_ms = self.state.config.cluster_node_timeout // STALL_DIVISOR
+            self.deadline_ms = min(now_ms + stall_ms, lease_end_ms)
 
     def _others(self) -> list[ClusterNode]:
         myself = self.topology.myself
         return [voter for voter in self.topology.voters() if voter is not myself]
+
+    def is_needed(self) -> bool:
+        """Return whether this node is a master that depends on voters or on witnesses."""
+        return self.needs_quorum() or (
+            self.topology.myself.owns_slots and bool(self.topology.witnesses.node_ids)
+        )
 
     def needs_quorum(self) -> bool:
         """Return whether this node is a master with slots that is not a majority on its own."""

@@ -69,6 +69,8 @@ RESIGNED_MS: Final = 30_000
 ROLE_WAIT_MS: Final = 1_900
 # How long after startup commands wait at all. On a busy machine, an election may take several seconds.
 ROLE_WAITS_MS: Final = 10_000
+# The excluded side may have held a last few elections, whose epochs this node has never seen.
+TIE_BREAK_EPOCHS: Final = 100
 
 
 class SyncedHistory:
@@ -304,6 +306,7 @@ class ManagedRole:
         is_newest: bool,
         now_ms: int,
         prove: Callable[[], Reply],
+        breaks_tie: bool,
     ) -> Reply:
         """Serve the shard's slots under a new epoch, or become a master without slots in a new shard.
 
@@ -332,6 +335,8 @@ class ManagedRole:
         if slots or self.boot_epoch:
             # Another member may have won an election while this node was down, and then crashed too.
             self.topology.current_epoch = max(self.topology.config_epoch_max(), epoch_seen) + 1
+            if breaks_tie:
+                self.topology.current_epoch += TIE_BREAK_EPOCHS
             self.topology.set_owners(slots, myself)
             self.claims.take_epoch(self.topology.current_epoch)
         self._assign()

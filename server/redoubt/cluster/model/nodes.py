@@ -75,6 +75,11 @@ class ClusterNode:
         self.fail_epoch = 0  # the config epoch when FAIL was set
         self.is_refusing = False  # connections are refused, so the process is gone
         self.reports: dict[str, int] = {}  # failure reports: reporter ID -> time in ms
+        # Witness leases (`witness_lease.py`).
+        self.has_hung_up = False  # the node closed the outbound link, and has not answered since
+        self.exited_ms = 0  # the latest evidence of the node's exit, or 0 if the node may be running
+        self.confirmed_ms = 0  # when the local node last renewed the node's lease
+        self.bound_ms = 0  # since when the node is known to regard the local process as running
         # Elections.
         self.voted_ms = 0  # when the local node last voted for a replica of this master
         self.voted_for = ""

@@ -73,6 +73,7 @@ def render(topology: Topology) -> bytes:
     if topology.voters_version:
         variables += f" {VOTERS_VERSION_VARIABLE} {topology.voters_version}"
         variables += "".join(f" {VOTER_VARIABLE} {int(node_id, 16)}" for node_id in topology.voter_ids)
+    variables += topology.witnesses.render()
     if topology.grants:
         variables += f" {GRANTS_VARIABLE} {render_grants(topology.grants)}"
     if topology.takings:
@@ -276,6 +277,8 @@ def _parse_variables(topology: Topology, number: int, words: list[str]) -> None:
             topology.site = int(value).to_bytes((int(value).bit_length() + 7) // 8, "big")
         elif name == UNCLAIMED_VARIABLE:
             _parse_unclaimed(topology, number, int(value))
+        else:
+            topology.witnesses.read(name, value)
 
 
 def _parse_synchronous(topology: Topology, number: int, words: list[str]) -> None:

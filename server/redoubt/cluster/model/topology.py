@@ -21,6 +21,7 @@ from redoubt.cluster.model.nodes import (
 )
 from redoubt.cluster.model.roster import SynchronousRecord
 from redoubt.cluster.model.slot_grants import SlotGrant, mask_of_grants
+from redoubt.cluster.model.witnesses import Witnesses
 from redoubt.cluster.slots import ALL_SLOTS, SLOTS, ranges_of
 
 # Up to this size, every node can afford to watch all other nodes.
@@ -45,6 +46,7 @@ class Topology:
         # Redis.
         self.voter_ids: list[str] = []
         self.voters_version = 0
+        self.witnesses = Witnesses(0, [], [])
         # The highest Lease transition count of any operator that sent a command (managed mode).
         self.lease_transitions = 0
         self.synchronous = SynchronousRecord()
@@ -151,6 +153,11 @@ class Topology:
         self.voter_ids = voter_ids
         self.voters_version = version
         self.version += 1
+
+    def running_witnesses(self) -> list[ClusterNode]:
+        """Return this node's witnesses, without those that are forgotten or have exited."""
+        known = [self.nodes[node_id] for node_id in self.witnesses.node_ids if node_id in self.nodes]
+        return [node for node in known if not node.exited_ms]
 
     def config_epoch_max(self) -> int:
         """Return the highest epoch that this node has seen."""

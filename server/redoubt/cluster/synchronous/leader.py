@@ -216,7 +216,14 @@ class Leader:
         self._voters.ask(silent)
         if self.roster.groups[0].is_arbitrated and self._awaits_future_voters(self._voters):
             return False
+        if self.roster.groups[0].is_arbitrated and self._awaits_witness(self._voters):
+            return False
         return not voters or len(voters) - len(silent) >= topology.quorum()
+
+    def _awaits_witness(self, poll: Poll) -> bool:
+        """Return whether only this failure domain has the record. The operator can replace all its voters."""
+        witnesses = self.topology.running_witnesses()
+        return bool(witnesses) and not any(node.node_id in poll.reports for node in witnesses)
 
     def _awaits_future_voters(self, poll: Poll) -> bool:
         """Return whether a reachable replica of another voter, which may replace it, lacks the record."""

@@ -1,0 +1,133 @@
+"""Act on the recorded exclusions: prove that a master has stopped writing, and continue without it.
+
+Everything here reads the record from the observed status, and never the record that this plan will write.
+"""
+
+from dataclasses import replace
+from typing import Final
+
+from redoubt_operator.model.actions import AssignMaster, ForceFailover, NameVoters
+from redoubt_operator.model.observation import Member, Observation, Phase, Unknown
+from redoubt_operator.model.tie_breaker import Entry, Record, State, read_record
+from redoubt_operator.plan.core.draft import SOON_S, Draft, target
+from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Shard
+from redoubt_operator.plan.failover.voters import voter_ids
+
+DEPOSED: Final = "the tie-breaker has excluded this master"
+
+
+def fence_state(view: ClusterView, record: Record, entry: Entry) -> State:
+    """Return a member's state according to the current reports of its witnesses."""
+    if entry.state is not State.FENCING:
+        return entry.state
+    wanted = record.witnesses(entry)
+    reports = {
+        one.node_id: one.status
+        for one in view.servers
+        if one.node_id in wanted and one.status and one.status.witnesses_version == record.version
+    }
+    if reports.keys() != wanted or any(entry.node_id not in one.revoked for one in reports.values()):
+        return State.FENCING
+    return State.FENCED if any(entry.node_id in one.attested for one in reports.values()) else State.EXCLUDED
+
+
+def is_deposed(record: Record, server: Server) -> bool:
+    """Return whether a server still claims the slots that it had when the operator excluded it."""
+    entry, status = record.find(server.node_id), server.status
+    return bool(entry and status and status.is_serving and status.config_epoch <= entry.master_epoch)
+
+
+def without_deposed_masters(view: ClusterView, now_s: float) -> Observation:
+    """Return the observation in which no excluded master serves, although the operator may reach it."""
+    record = read_record(view.seen.status)
+    deposed = {one.pod.uid: one for one in view.servers if is_deposed(record, one)}
+    if not deposed:
+        return view.seen
+    members = (
+        _not_serving(view, deposed[one.pod_uid], one, now_s) if one.pod_uid in deposed else one
+        for one in view.seen.members
+    )
+    return replace(view.seen, members=tuple(members))
+
+
+def _not_serving(view: ClusterView, server: Server, member: Member, now_s: float) -> Member:
+    assert server.status is not None
+    others = (one.status for one in view.shards[server.shard].servers if one.status is not None)
+    if any(one.slots_at_boot and one.config_epoch > server.status.config_epoch for one in others):
+        # The successor has restarted, and would wait forever for the data of an unreachable member.
+        status = replace(server.status, phase=Phase.YIELDING, slots=0, boot_slots=server.status.slots)
+        return replace(member, status=status)
+    unknown = Unknown(DEPOSED, now_s)
+    return replace(member, status=unknown, nodes=unknown, config=unknown)
+
+
+def is_rest_fenced(view: ClusterView, shard: Shard) -> bool:
+    """Return whether a shard has unreachable or excluded members, none of which can accept writes."""
+    record = read_record(view.seen.status)
+    rest = [
+        one
+        for one in shard.servers
+        if one.state is ServerState.UNREACHABLE or one.node_id in record.excluded_ids
+    ]
+    return bool(rest) and all(_is_fenced(view, record, one) for one in rest)
+
+
+def _is_fenced(view: ClusterView, record: Record, server: Server) -> bool:
+    entry = record.find(server.node_id)
+    if entry is None or entry.is_returning or entry.pod_uid != server.pod.uid:
+        return False
+    return fence_state(view, record, entry) is State.FENCED
+
+
+def replace_fenced_master(view: ClusterView, shard: Shard, best: Server, draft: Draft) -> bool:
+    """Promote a replica if the shard's master is fenced. Return whether the master is."""
+    record = read_record(view.seen.status)
+    if best.status is None or best.node_id in record.excluded_ids or not is_rest_fenced(view, shard):
+        return False
+    draft.requeue(SOON_S)
+    if best.status.witnesses_version != record.version:
+        return True
+    because = (
+        f"Promoting Pod {best.pod.name}, the most up-to-date replica, because the master of shard "
+        f"{shard.index} is cut off and its lease has ended."
+    )
+    missing = _votes_missing(view, record)
+    if missing <= 0:
+        draft.do(ForceFailover(target(best), best.status.master_id, because, shard.index, record.version))
+    elif _assignments(view, draft) < missing:  # Any further assignment would compete with an election.
+        fence = shard.epoch_seen, view.seen.lease_transitions
+        draft.do(AssignMaster(target(best), *fence, because, False, shard.index, record.version))
+    return True
+
+
+def _votes_missing(view: ClusterView, record: Record) -> int:
+    voters = set(voter_ids(view) or view.owned)
+    running = {
+        one.node_id for one in view.servers if one.state in (ServerState.REACHABLE, ServerState.UNREACHABLE)
+    }
+    return len(voters) // 2 + 1 - len((voters & running) - record.excluded_ids)
+
+
+def _assignments(view: ClusterView, draft: Draft) -> int:
+    """Count the planned promotions, except those that a synchronous candidate keeps refusing."""
+    refusing = {one.pod.uid for one in view.servers if one.status and one.status.synchronous_blocker}
+    return sum(isinstance(one, AssignMaster) and one.target.uid not in refusing for one in draft.actions)
+
+
+def release_from_fenced_voters(view: ClusterView, shard: Shard, draft: Draft) -> None:
+    """Clear the voter list of a master whose majority is fenced. The master goes last, as in voters.py."""
+    master = shard.master
+    if master is None or master.status is None or not master.status.voter_ids:
+        return
+    record = read_record(view.seen.status)
+    if (
+        master.node_id in record.excluded_ids
+        or _votes_missing(view, record) <= 0
+        or not is_rest_fenced(view, shard)
+    ):
+        return
+    because = f"Pod {master.pod.name} continues without a majority, because the other voters are fenced."
+    fence = master.status.voters_version + 1, view.seen.lease_transitions
+    for server in sorted(shard.servers, key=lambda one: one is master):
+        if server.status is not None:
+            draft.do(NameVoters(target(server), *fence, (), because, shard.index))

@@ -1,0 +1,133 @@
+"""Choose the members to exclude when broken links stop a shard and the servers cannot help themselves.
+
+The evidence is the members' unanswered PINGs. A member that only the operator cannot reach is never excluded
+for that reason. The choice affects only availability, because leases make every choice safe (fenced.py).
+"""
+
+from collections.abc import Iterator
+from typing import Final
+
+from redoubt_operator.model.tie_breaker import Record, State
+from redoubt_operator.plan.core.view import ClusterView, Server, Shard
+from redoubt_operator.plan.failover.voters import voter_ids
+
+FAILED_MS: Final = 3_000  # The node timeout. By then every member has reported the fault.
+ELECTED_MS: Final = 9_000  # An election that seemed possible would have succeeded by then.
+LASTING_MS: Final = (
+    30_000  # A lost member is then excluded anyway, so that the rest can survive another fault.
+)
+
+
+def broken_links(view: ClusterView) -> dict[frozenset[str], int]:
+    """Return the age of each broken link, by the node IDs of its ends."""
+    links: dict[frozenset[str], int] = {}
+    for server in view.servers:
+        for node_id, age_ms in server.status.unanswered_ms.items() if server.status else ():
+            link = frozenset((server.node_id, node_id))
+            links[link] = max(age_ms, links.get(link, 0))
+    return links
+
+
+class Partition:
+    """The broken links among the active members of a record."""
+
+    def __init__(self, view: ClusterView, record: Record) -> None:
+        self.view = view
+        self.record = record
+        self.entries = {one.node_id: one for one in record.active}
+        self.servers = {one.node_id: one for one in view.servers if one.node_id in self.entries}
+        self.links = {link: age for link, age in broken_links(view).items() if link <= self.servers.keys()}
+        self.age_ms = max(self.links.values(), default=0)
+        self.ends = frozenset(node_id for link in self.links for node_id in link)
+        self.unreachable = frozenset(one.node_id for one in self.servers.values() if one.status is None)
+        reachable = self.servers.keys() - self.unreachable
+        self.lost = frozenset(
+            one
+            for one in self.unreachable
+            if all(frozenset((one, other)) in self.links for other in reachable)
+        )
+        voters = set(voter_ids(view) or view.owned)
+        self.quorum = len(voters) // 2 + 1
+        self.voters = (voters & {one.node_id for one in view.servers}) - record.excluded_ids
+
+    def losing_side(self) -> frozenset[str]:
+        """Return the node IDs to exclude now."""
+        if not self.links:
+            return frozenset()
+        masters = [
+            (shard, self.servers[one])
+            for shard in self.view.shards
+            for one in shard.owner_ids[:1]
+            if one in self.servers
+        ]
+        starving = [one.node_id for _, one in masters if one.status is not None and self._lacks_witness(one)]
+        stuck = [shard for shard, one in masters if self.age_ms >= FAILED_MS and self._is_stuck(shard, one)]
+        for side in sorted(filter(self._explains_all, self._sides()), key=self._cost):
+            if any(one not in side for one in starving):
+                return side
+            if self._can_fence(side):
+                if any(self._survives(shard, side) for shard in stuck):
+                    return side
+                if not stuck:
+                    return side if self.age_ms >= LASTING_MS and side <= self.lost else frozenset()
+        if starving and self.age_ms >= FAILED_MS:
+            # No side can be fenced, but a master can always be released from its witnesses.
+            witnesses = self.record.witnesses(self.entries[starving[0]])
+            return frozenset(one for one in witnesses if not self._are_linked(one, starving[0]))
+        return frozenset()
+
+    def _can_fence(self, side: frozenset[str]) -> bool:
+        """Return whether these members obey their leases, and none can renew the lease of another."""
+        entries = [self.entries[one] for one in side]
+        return len({one.domain for one in entries}) == 1 and all(one.state is State.ARMED for one in entries)
+
+    def _are_linked(self, first: str, second: str) -> bool:
+        return not (first in self.lost or second in self.lost or frozenset((first, second)) in self.links)
+
+    def _lacks_witness(self, server: Server) -> bool:
+        witnesses = self.record.witnesses(self.entries[server.node_id])
+        cut = [one for one in witnesses if not self._are_linked(one, server.node_id)]
+        return bool(cut) and (
+            len(cut) == len(witnesses) or bool(server.status and server.status.lease_expired)
+        )
+
+    def _is_stuck(self, shard: Shard, master: Server) -> bool:
+        """Return whether a master cannot serve, and no replica can be elected in its place."""
+        confirming = {one for one in self.voters if self._are_linked(one, master.node_id)}
+        if len(confirming) >= self.quorum and not self._lacks_witness(master):
+            return False
+        return self.age_ms >= ELECTED_MS or not any(
+            sum(self._are_linked(one, replica.node_id) for one in self.voters - confirming) >= self.quorum
+            for replica in shard.replicas
+            if replica.node_id in self.servers and not self._lacks_witness(replica)
+        )
+
+    def _sides(self) -> Iterator[frozenset[str]]:
+        """Yield the unreachable members, and the affected members of each Pod, node and domain."""
+        yield self.unreachable
+        affected = [self.servers[one] for one in sorted(self.ends | self.unreachable)]
+        for server in affected:
+            domain = self.entries[server.node_id].domain
+            yield frozenset((server.node_id,))
+            yield frozenset(one.node_id for one in affected if one.pod.node == server.pod.node)
+            yield frozenset(one.node_id for one in affected if self.entries[one.node_id].domain == domain)
+
+    def _explains_all(self, side: frozenset[str]) -> bool:
+        """Return whether the remaining members reach each other, and the operator can instruct them."""
+        return all(link & side for link in self.links) and self.ends & self.unreachable <= side
+
+    def _survives(self, shard: Shard, side: frozenset[str]) -> bool:
+        copies = (one for one in shard.servers if one.is_serving_master or one.is_synced_replica)
+        return any(one.node_id in self.servers and one.node_id not in side for one in copies)
+
+    def _cost(self, side: frozenset[str]) -> tuple[int, int, int, int, int, list[str]]:
+        """Rank a side. Reports arrive one by one, so a second exclusion should continue the first."""
+        fencing = {one.domain for one in self.record.entries if one.state is State.FENCING}
+        return (
+            sum(not self._survives(shard, side) for shard in self.view.shards),
+            len(fencing | {self.entries[one].domain for one in side}),
+            len(self.unreachable - side),
+            len(side & self.view.owned.keys()),
+            len(side),
+            sorted(side),
+        )

@@ -1,0 +1,218 @@
+"""Maintain `status.tieBreaker`, and send each member its part of that record.
+
+A plan sends the record that it has read, and writes the next one. Every decision is therefore stored before a
+server learns of it. partition.py chooses whom to exclude, and fenced.py promotes.
+
+docs/decisions/0055-kubernetes-breaks-ties.md gives the rules and their reasons.
+"""
+
+from collections.abc import Iterable
+from dataclasses import replace
+from typing import Final
+
+from redoubt_operator.model.actions import NameWitnesses, RecordEvent
+from redoubt_operator.model.observation import Phase
+from redoubt_operator.model.tie_breaker import Entry, Record, State, format_record, read_record
+from redoubt_operator.plan.core.draft import SOON_S, UNHURRIED_S, Draft, target
+from redoubt_operator.plan.core.messages import named
+from redoubt_operator.plan.core.view import ClusterView, Server, ServerState
+from redoubt_operator.plan.failover.candidates import zone_of
+from redoubt_operator.plan.failover.fenced import fence_state, is_deposed
+from redoubt_operator.plan.failover.partition import ELECTED_MS, Partition, broken_links
+from redoubt_operator.resource.spec import ClusterSpec
+
+MEMBERS_MAX: Final = 100  # The server's FEW_NODES. In a larger cluster, members do not ping all their peers.
+WATCHING_S: Final = 0.2  # While a fault is new, the decision depends on its age.
+
+
+def reconcile_tie_breaker(spec: ClusterSpec, view: ClusterView, draft: Draft) -> None:
+    """Send the stored record to the members, and decide on the next record."""
+    stored = read_record(view.seen.status)
+    newest = max((one.status.witnesses_version for one in view.servers if one.status), default=0)
+    if newest > stored.version:
+        record = _restarted(view, newest) or stored
+    else:
+        _send(view, stored, draft)
+        record = _next_record(spec, view, stored, draft)
+    if record != stored:
+        draft.tie_breaker = format_record(record)
+        draft.requeue(SOON_S)
+
+
+def tie_breaker_note(spec: ClusterSpec) -> str:
+    """Return the note for a cluster that is too large for the tie-breaker, or ""."""
+    if spec.failover.tie_breaker and spec.replicas_per_shard and not _is_wanted(spec):
+        return f"The tie-breaker is off, because the cluster has more than {MEMBERS_MAX} members."
+    return ""
+
+
+def _is_wanted(spec: ClusterSpec) -> bool:
+    is_small = spec.shards * spec.members_per_shard <= MEMBERS_MAX
+    return spec.failover.tie_breaker and spec.replicas_per_shard > 0 and is_small
+
+
+def _restarted(view: ClusterView, newest: int) -> Record | None:
+    """Return an empty record for a status that has lost its own, once no exclusion can matter any more."""
+    has_rivals = any(sum(one.is_serving_master for one in shard.servers) > 1 for shard in view.shards)
+    is_unseen = any(one.state is ServerState.UNREACHABLE for one in view.servers)
+    return None if has_rivals or is_unseen else Record(newest + 1)
+
+
+def _send(view: ClusterView, record: Record, draft: Draft) -> None:
+    excluded = tuple(sorted(record.excluded_ids))
+    for server in view.servers:
+        status = server.status
+        # An excluded member must keep the witnesses that have revoked its lease.
+        if status is None or status.witnesses_version < 0 or server.node_id in excluded:
+            continue
+        wanted = record.witnesses(record.find(server.node_id))
+        if status.witnesses_version < record.version or (wanted & server.known_ids) - status.witness_ids:
+            because = f"Pod {server.pod.name} needs version {record.version} of status.tieBreaker."
+            fence = record.version, view.seen.lease_transitions
+            draft.actions.append(
+                NameWitnesses(target(server), *fence, tuple(sorted(wanted)), excluded, because, server.shard)
+            )
+            draft.requeue(SOON_S)
+
+
+def _next_record(spec: ClusterSpec, view: ClusterView, stored: Record, draft: Draft) -> Record:
+    servers = {one.node_id: one for one in view.servers}
+    is_on = _is_wanted(spec) and all(
+        one.status is None or one.status.witnesses_version >= 0 for one in view.servers
+    )
+    entries = [
+        replace(one, state=_observed_state(view, stored, one, servers.get(one.node_id)))
+        for one in stored.entries
+        if (
+            _may_return(view, one)
+            if one.is_excluded
+            else is_on and _is_running(one, servers.get(one.node_id))
+        )
+    ]
+    record = _revised(stored, entries)
+    partition = Partition(view, record)
+    fencing = [one for one in record.entries if one.state is State.FENCING]
+    if partition.links:
+        draft.requeue(WATCHING_S if partition.age_ms <= ELECTED_MS else UNHURRIED_S)
+    if fencing and not partition.unreachable:
+        draft.requeue(SOON_S)
+    if side := partition.losing_side():
+        return _revised(stored, _exclude(view, record, side, draft))
+    entries = _readmit(view, record, draft)
+    # A change of witnesses would void the evidence about members that cannot confirm the change.
+    if is_on and not (partition.links or partition.unreachable or fencing):
+        entries = _regroup(view, entries)
+    return _revised(stored, entries)
+
+
+def _revised(stored: Record, entries: Iterable[Entry]) -> Record:
+    """Return the record with these entries. New witnesses void what was known about a member's lease."""
+    record = Record(stored.version, tuple(sorted(entries, key=lambda one: (one.pod, one.node_id))))
+    if _instructions(record) == _instructions(stored):
+        return record
+    voided = {State.ARMED: State.JOINING, State.FENCING: State.EXCLUDED}
+    checked = (
+        one
+        if record.witnesses(one) == stored.witnesses(stored.find(one.node_id))
+        else replace(one, state=voided.get(one.state, one.state))
+        for one in record.entries
+    )
+    return Record(stored.version + 1, tuple(checked))
+
+
+def _instructions(record: Record) -> list[tuple[str, str, bool, bool]]:
+    return [(one.node_id, one.domain, one.is_excluded, one.is_returning) for one in record.entries]
+
+
+def _observed_state(view: ClusterView, record: Record, entry: Entry, server: Server | None) -> State:
+    if entry.is_excluded:
+        return fence_state(view, record, entry)
+    if server is None or server.status is None or server.status.witnesses_version != record.version:
+        return entry.state
+    wanted = record.witnesses(entry)
+    return State.ARMED if wanted and server.status.witness_ids == wanted else State.JOINING
+
+
+def _is_running(entry: Entry, server: Server | None) -> bool:
+    """Return whether an active member may still be a running witness."""
+    if server is None or server.pod.uid != entry.pod_uid:
+        return False
+    return server.state is ServerState.UNREACHABLE or _has_role(server)
+
+
+def _has_role(server: Server) -> bool:
+    return server.status is not None and server.status.phase is Phase.ASSIGNED
+
+
+def _may_return(view: ClusterView, entry: Entry) -> bool:
+    return not view.is_complete or any(entry.node_id in {one.node_id, *one.known_ids} for one in view.servers)
+
+
+def _exclude(view: ClusterView, record: Record, side: frozenset[str], draft: Draft) -> list[Entry]:
+    pods = named("Pod", [one.pod for one in record.entries if one.node_id in side])
+    because = f"The cluster continues without {pods}, which other members cannot reach. Check the nodes."
+    draft.actions.append(RecordEvent("Warning", "MembersExcluded", because))
+    epochs = {owner: shard.epoch_seen for shard in view.shards for owner in shard.owner_ids}
+    return [
+        replace(
+            one,
+            state=State.FENCING if one.state is State.ARMED else State.EXCLUDED,
+            master_epoch=epochs.get(one.node_id, -1),
+        )
+        if one.node_id in side
+        else one
+        for one in record.entries
+    ]
+
+
+def _readmit(view: ClusterView, record: Record, draft: Draft) -> list[Entry]:
+    """Mark the excluded members that are back. Drop their entries once the others have that version."""
+    excluded = record.excluded_ids
+    others = [one for one in view.servers if one.node_id not in excluded]
+    back = {one.node_id for one in view.servers if one.node_id in excluded and _is_back(view, record, one)}
+    if any(one.state is ServerState.UNREACHABLE for one in others):
+        back.clear()  # That member may have been promoted.
+    is_known = all(
+        one.status is None or one.status.witnesses_version in (-1, record.version) for one in others
+    )
+    done = [one for one in record.entries if is_known and one.is_returning and one.node_id in back]
+    if done:
+        because = f"The cluster includes {named('Pod', [one.pod for one in done])} again."
+        draft.actions.append(RecordEvent("Normal", "MembersReadmitted", because))
+    return [replace(one, is_returning=one.node_id in back) for one in record.entries if one not in done]
+
+
+def _is_back(view: ClusterView, record: Record, server: Server) -> bool:
+    """Return whether an excluded member is connected again, or needed, and is no outdated master."""
+    shard = view.shards[server.shard]
+    if server.status is None or (server.is_serving_master and server.node_id not in shard.owner_ids[:1]):
+        return False
+    if is_deposed(record, server):
+        # A member that is down may have been promoted meanwhile.
+        others = (one for one in shard.servers if one.node_id and one.node_id not in record.excluded_ids)
+        if shard.unmounted or any(one.status is None and one.state is not ServerState.LOST for one in others):
+            return False
+        if shard.epoch_seen > server.status.config_epoch:
+            return False
+    elif server.is_serving_master or not _has_role(server):
+        return True
+    links = broken_links(view)
+    return not any(frozenset((server.node_id, one.node_id)) in links for one in record.active)
+
+
+def _regroup(view: ClusterView, entries: list[Entry]) -> list[Entry]:
+    """Add the members that have joined, and assign the widest kind of domain of which there are several."""
+    listed, links = {one.node_id: one for one in entries}, broken_links(view)
+    members = [one for one in view.servers if one.node_id in listed and not listed[one.node_id].is_excluded]
+    for server in view.servers:
+        is_new = (
+            server.node_id not in listed and _has_role(server) and server.is_staying and server.knows_others
+        )
+        if is_new and not any(frozenset((server.node_id, one.node_id)) in links for one in members):
+            members.append(server)
+    zones, nodes = [zone_of(view, one) for one in members], [one.pod.node for one in members]
+    kinds = (domains for domains in (zones, nodes) if all(domains) and len(set(domains)) > 1)
+    for server, domain in zip(members, next(kinds, [one.pod.name for one in members]), strict=True):
+        new = Entry(server.node_id, server.pod.name, server.pod.uid, domain)
+        listed[server.node_id] = replace(listed.get(server.node_id, new), domain=domain)
+    return list(listed.values())

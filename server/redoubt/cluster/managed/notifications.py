@@ -1,0 +1,61 @@
+"""Wake the operator when a peer stops or resumes answering, or when this node's role changes.
+
+A lost machine closes no connection, and polling thousands of servers each second would be costly. The members
+ping each other anyway, so they send a push message to the connections that have sent REDOUBT NOTIFY.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from redoubt.cluster.bus.watchlist import Watchlist
+from redoubt.cluster.model.nodes import ClusterNode
+from redoubt.state.server import ServerState, Session
+
+# Longer than two retransmissions, and early enough for the operator to act within a witness lease.
+UNANSWERED_MS: Final = 1_000
+MESSAGE: Final = b">1\r\n$14\r\nredoubt-status\r\n"
+
+
+class Notifications:
+    """The subscribed connections, and the state that they last heard of."""
+
+    def __init__(self, state: ServerState, watchlist: Watchlist) -> None:
+        self.state = state
+        self.watchlist = watchlist
+        self._session_ids: list[int] = []
+        self._unanswered: list[ClusterNode] = []
+        self._role_changes = 0
+
+    def subscribe(self, ctx: Session) -> None:
+        others = [one for one in self._session_ids if one in self.state.sessions and one != ctx.session_id]
+        self._session_ids = [*others, ctx.session_id]
+
+    def tick(self, role_changes: int, now_ms: int) -> None:
+        """Notify the subscribers of any change since the last tick."""
+        if not self._session_ids:
+            return
+        unanswered = self._unanswered_nodes(now_ms)
+        if unanswered == self._unanswered and role_changes == self._role_changes:
+            return
+        self._unanswered, self._role_changes = unanswered, role_changes
+        for session_id in self._session_ids:
+            ctx = self.state.sessions.get(session_id)
+            # A waiting session may be in the middle of a reply. `Session.push` would wait for the replicas.
+            if ctx is not None and not ctx.holds:
+                self.state.send(ctx, MESSAGE)
+
+    def describe(self, now_ms: int) -> str:
+        """Return `node-id:milliseconds` for each peer that owes a PONG, for REDOUBT STATUS."""
+        nodes = self._unanswered_nodes(now_ms)
+        return ",".join([f"{node.node_id}:{now_ms - node.ping_sent_ms}" for node in nodes])
+
+    def _unanswered_nodes(self, now_ms: int) -> list[ClusterNode]:
+        """Return the overdue peers, except those whose kernels keep proving an exit."""
+        return [
+            node
+            for node in self.watchlist.watched
+            if node.ping_sent_ms
+            and now_ms - max(node.ping_sent_ms, node.exited_ms) >= UNANSWERED_MS
+            and node.is_known
+        ]
