@@ -216,7 +216,7 @@ def _introduce(new: Member, known: Member) -> None:
             return True
         # A handshake with a busy server expires after the node timeout, so the operator also repeats it.
         if b"handshake" not in new.client.must("CLUSTER", "NODES"):
-            new.client.must("CLUSTER", "MEET", HOST, known.port)
+            new.client.must("CLUSTER", "MEET", known.host, known.port)
         return False
 
     wait_until(have_met, f"{new.name} and {known.name} have met")

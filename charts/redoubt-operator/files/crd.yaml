@@ -3136,6 +3136,10 @@ spec:
                           discardedAt:
                             type: string
                             description: Time when the member last gave up writes in a full sync.
+                          handedOver:
+                            type: string
+                            description: 'Why the member recently gave up the master role: packet-loss
+                              or slow-disk.'
                           divergedCopy:
                             type: string
                             description: File that preserves a former master's data, including writes
@@ -6534,6 +6538,10 @@ spec:
                           discardedAt:
                             type: string
                             description: Time when the member last gave up writes in a full sync.
+                          handedOver:
+                            type: string
+                            description: 'Why the member recently gave up the master role: packet-loss
+                              or slow-disk.'
                           divergedCopy:
                             type: string
                             description: File that preserves a former master's data, including writes

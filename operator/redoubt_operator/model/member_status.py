@@ -75,6 +75,10 @@ class MemberStatus:
     in_sync_replicas: int = -1  # Replicas that have recently confirmed the stream. -1 for an older server.
     in_sync_ids: str = ""  # Their comma-separated node IDs. An older replica does not send its ID.
     may_be_stale: bool = False  # This replica has no evidence that it kept up with its master to the end.
+    # Each is "packet-loss", "slow-disk" or empty. See docs/decisions/0056.
+    symptom: str = ""  # Either end of a link may cause its packet loss.
+    sickness: str = ""  # This master has the cause, and wants to hand over.
+    handed_over: str = ""  # This member has handed over, and has not been healthy for 10 minutes since.
     write_error: str = ""  # Why the last AOF write or snapshot failed.
     write_refusal: str = ""  # The error that a write would get. It begins with a code such as OOM.
     disk_refuses_writes: int = -1  # 1 if writes fail with MISCONF. -1 for an older server.

@@ -46,6 +46,7 @@ DEGRADED: Final = "redoubt_synchronous_degraded"
 BLOCKED: Final = "redoubt_synchronous_blocked"
 # Older servers lack these series.
 IN_SYNC: Final = "redoubt_replicas_in_sync"
+SYMPTOM: Final = "redoubt_cluster_symptom"
 BUSY: Final = "redoubt_script_busy"
 WRITES_REFUSED: Final = "redoubt_cluster_writes_refused"
 HARD_LIMIT: Final = "redoubt_memory_limit_bytes"
@@ -67,7 +68,7 @@ SERIES: Final = (
     *(USED, LIMIT, KEYS, EVICTED, EXPIRED, COMMANDS, HITS, MISSES, CLIENTS, OFFSET, SLOTS, SYNCED),
     *(SAVED, LOGGED, REWRITTEN, ERRORS, DEGRADED, BLOCKED, CLIENTS_MAX, REPLICAS, BUSY, WRITES_REFUSED),
     *(HARD_LIMIT, UNRECLAIMABLE, PRESSURE, LIMIT_EVICTED, LIMIT_REFUSED, LIMIT_WAITED, THROTTLED),
-    *(USER_CLIENTS, ESTIMATE, ESTIMATE_READS, ESTIMATE_SETTLED, IN_SYNC),
+    *(USER_CLIENTS, ESTIMATE, ESTIMATE_READS, ESTIMATE_SETTLED, IN_SYNC, SYMPTOM),
 )
 _COUNTERS: Final = (
     *(EVICTED, EXPIRED, COMMANDS, HITS, MISSES, ERRORS),

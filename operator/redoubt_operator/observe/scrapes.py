@@ -37,6 +37,7 @@ from redoubt_operator.observe.samples import (
     REPLICAS,
     SCRAPES_KEPT,
     SLOTS,
+    SYMPTOM,
     SYNCED,
     WRITES_REFUSED,
     History,
@@ -93,6 +94,7 @@ class SampleSummary:
     is_synced: bool = False
     replicas: int = 0
     replicas_in_sync: float | None = None
+    has_symptom: bool = False
     is_busy: bool = False
     refuses_writes: bool = False
     lacks_synchronous_replicas: bool = False
@@ -117,6 +119,7 @@ def summarize(sample: Seen[Sample], history: History | None) -> SampleSummary:
         is_synced=history.newest(SYNCED) not in (None, 0.0),
         replicas=int(history.newest(REPLICAS) or 0),
         replicas_in_sync=history.newest(IN_SYNC),
+        has_symptom=bool(history.newest(SYMPTOM)),
         is_busy=bool(history.newest(BUSY)),
         refuses_writes=bool(history.newest(WRITES_REFUSED)),
         lacks_synchronous_replicas=bool(history.newest(DEGRADED) or history.newest(BLOCKED)),

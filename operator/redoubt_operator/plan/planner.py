@@ -48,6 +48,7 @@ from redoubt_operator.plan.failover.fenced import release_from_fenced_voters, wi
 from redoubt_operator.plan.failover.fencing import fence_old_leaders
 from redoubt_operator.plan.failover.first_master import assign_first_master
 from redoubt_operator.plan.failover.promotion import fail_over, record_data_loss
+from redoubt_operator.plan.failover.sick_master import report_sick_master
 from redoubt_operator.plan.failover.switchover import handle_switchover_request
 from redoubt_operator.plan.failover.tie_breaker import reconcile_tie_breaker
 from redoubt_operator.plan.failover.unwritable_master import leave_failed_disk, report_busy_members
@@ -270,6 +271,7 @@ def _repair_shard(
     elif not update_unformed_shard(view, shard, draft, now_s):
         assign_first_master(view, shard, draft)
     report_unjoined(view, shard, draft, now_s)
+    report_sick_master(shard, draft)
     report_busy_members(shard, draft)
     report_deleted_volumes(shard, draft)
     label_roles(spec, shard, draft)

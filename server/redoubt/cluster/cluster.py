@@ -27,6 +27,7 @@ from redoubt.cluster.failover.roles import Roles
 from redoubt.cluster.failover.voting import Voter
 from redoubt.cluster.failover.witness_lease import WitnessLease
 from redoubt.cluster.failover.write_fence import PROBE_DIVISOR, STALL_DIVISOR, WriteFence
+from redoubt.cluster.health.sick_master import SickMaster
 from redoubt.cluster.managed.notifications import Notifications
 from redoubt.cluster.managed.role import ManagedRole
 from redoubt.cluster.migration.context import MigrationContext
@@ -142,6 +143,7 @@ class Cluster(ClusterRouter):
             self.settle,
         )
         self.migrations = Migrations(context)
+        self.health = SickMaster(self.manual_failover, self.migrations)
         self._routed = (-1, False, False)
         self._seen_changes = 0
         self._was_synced = False
@@ -307,6 +309,8 @@ class Cluster(ClusterRouter):
         if self.role.is_assigned:
             self.fence.tick(now_ms)
         self._update_failover_blocker()
+        if self.role.is_managed and self.role.is_assigned:
+            self.health.tick(now_ms)
         self.manual_failover.tick(now_ms)
         self.election.tick(now_ms)
         self.role.tick(now_ms)

@@ -40,6 +40,10 @@ _COUNTERS: Final = {
         "redis_cluster_messages_received_total", "Messages received on the cluster bus."
     ),
 }
+_SYMPTOM: Final = metrics.gauge(
+    "redoubt_cluster_symptom",
+    "1 if this node has a slow disk or loses packets within its shard, otherwise 0.",
+)
 _REFUSES_WRITES: Final = metrics.gauge(
     "redoubt_cluster_writes_refused",
     "On a master that should accept writes, 1 if a SET would fail or is paused.",
@@ -165,6 +169,13 @@ def refusal_samples(state: ServerState) -> list[metrics.Sample]:
     return [_REFUSES_WRITES.sample(int(bool(write_refusal(state))))]
 
 
+def symptom_samples(state: ServerState) -> list[metrics.Sample]:
+    """Return whether the node has a symptom. The operator then polls the shard."""
+    cluster = state.cluster
+    return [_SYMPTOM.sample(int(bool(cluster.health.symptom())))] if isinstance(cluster, Cluster) else []
+
+
+metrics.register(symptom_samples, [_SYMPTOM])
 metrics.register(refusal_samples, [_REFUSES_WRITES])
 info.register("cluster", migration_section)
 metrics.register(

@@ -385,6 +385,7 @@ class Config:
     cluster_manual_failover_timeout: int = 5000
     cluster_preferred_endpoint_type: str = "ip"
     cluster_refused_is_down: bool = True
+    cluster_sick_master_switchover: bool = True
     cluster_slot_stats_enabled: bool = False
     cluster_slot_migration_max_write_pause_ms: int = 50
     cluster_slot_migration_log_max_len: int = 1000

@@ -69,6 +69,9 @@ class AppendLogHook:
         self.is_rewriting = False  # a new base file is being written
         # The replication offset up to which all writes are durable, or -1.
         self.synced_offset = -1
+        # When the running background fsync began, or 0, and the total time of the writes that were slow.
+        self.fsync_began_ms = 0
+        self.blocked_ms = 0
 
     def append(self, data: bytes) -> None:
         """Buffer bytes of the replication stream that the replication offset already includes."""

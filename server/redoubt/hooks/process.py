@@ -81,6 +81,13 @@ class ProcessHook:
         """Return the kernel's memory for a link that counts toward the hard limit, beyond `unsent_bytes`."""
         return 0
 
+    def tcp_counters(self, link: Link) -> tuple[int, int, int]:
+        """Return a link's totals of segments sent, segments lost and bytes delivered."""
+        return (0, 0, 0)
+
+    def retransmit_promptly(self, link: Link) -> None:
+        """Keep repeated packet loss from stalling a link for seconds."""
+
     def guard(self, budget: MemoryBudget, ceiling_bytes: int) -> None:
         """Make allocations fail above this much unreclaimable memory while `budget.guard_state` is set."""
 

@@ -56,6 +56,8 @@ class ReplicationHook:
         self.diverged = ""
         # The final save has begun, so a restart would lose any later part of the stream.
         self.is_exiting = False
+        # What this replica reports to its master about its health. See `redoubt.cluster.health`.
+        self.fitness = ""
         self.synchronous = SynchronousHook()
         self.quorum: QuorumHook | None = None  # None outside cluster mode
 
@@ -195,6 +197,14 @@ class ReplicationHook:
 
     def reconnect_if_silent(self, since_ms: int) -> None:
         """Replace the link to the master if this replica reads its stream, but got nothing since a time."""
+
+    def member_links(self, master_id: str) -> list[tuple[str, Link]]:
+        """Return the replication links, each with the node ID of its other end."""
+        return []
+
+    def fitness_of(self, node_id: str) -> str:
+        """Return a replica's reported fitness, or "" if the replica could not catch up in a switchover."""
+        return ""
 
     def copy_status(self) -> list[tuple[str, str | int]]:
         """Return the fields of REDOUBT STATUS about writes that may exist only on this node."""

@@ -321,6 +321,7 @@ def replconf(ctx: Session, argv: list[bytes]) -> Reply:
                 is_logging = len(argv) > at + 3 and argv[at + 2].lower() == b"fack"
                 durable = integer(argv[at + 3]) if is_logging else -1
                 note_capacity(replication.master.peer_for(ctx), argv)
+                _note_fitness(replication.master.peer_for(ctx), argv)
                 replication.master.acknowledge(ctx, integer(value), durable)
                 if replication.synchronous.is_on:
                     _confirm(replication, replication.master.peer_for(ctx), argv)
@@ -351,6 +352,12 @@ def replconf(ctx: Session, argv: list[bytes]) -> Reply:
         if option == b"version" and replication.origin and replication.master.peer_for(ctx).is_redoubt:
             reply = SimpleString(b"OK %d" % replication.origin)  # see `redoubt.persist.replay.origin`
     return reply
+
+
+def _note_fitness(peer: Peer, argv: list[bytes]) -> None:
+    for at in range(3, len(argv) - 1, 2):
+        if argv[at] == b"FITNESS":
+            peer.fitness = argv[at + 1].decode("latin-1")
 
 
 def _confirm(replication: Replication, peer: Peer, argv: list[bytes]) -> None:

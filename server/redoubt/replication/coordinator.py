@@ -41,6 +41,8 @@ log = logging.getLogger("redoubt")
 
 # Replicas acknowledge every second.
 REPLICA_SILENT_MS: Final = 3_000
+# A longer queue would keep writes paused for too long. The operator has the same limit for its switchovers.
+SWITCHOVER_BYTES_MAX: Final = 1024 * 1024
 
 
 class Replication(ReplicationHook):
@@ -113,6 +115,18 @@ class Replication(ReplicationHook):
             ("in-sync-replicas", len(in_sync)),
             ("in-sync-ids", ",".join([peer.node_id for peer in in_sync if peer.node_id])),
         ]
+
+    def member_links(self, master_id: str) -> list[tuple[str, Link]]:
+        session = None if self.link is None else self.link.session
+        if session is not None:
+            return [(master_id, session)]
+        return [(peer.node_id, peer.session) for peer in self.master.peers if peer.node_id]
+
+    def fitness_of(self, node_id: str) -> str:
+        for peer in self.master.in_sync.replicas():
+            if peer.node_id == node_id and peer.unsent_bytes() <= SWITCHOVER_BYTES_MAX:
+                return peer.fitness
+        return ""
 
     def want_timestamps(self) -> None:
         """Turn timestamps on for an archiver. The first timestamp passes the setting on to the replicas."""

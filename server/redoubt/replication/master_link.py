@@ -87,6 +87,7 @@ class MasterLink(LinkOwner):
         # The handshake requests that await a reply, in order.
         self._unanswered: list[str] = []
         self._version_reply = ""
+        self._sent_fitness = ""
         # Only a master that has refused a connection is asked for a reserved one. It may be a Redis server.
         self._needs_reserve = False
         self._awaits_reserve = False
@@ -163,6 +164,9 @@ class MasterLink(LinkOwner):
         if self.state.log.is_on:
             words += [b"FACK", b"%d" % max(self.state.log.synced_offset, 0)]
         words += capacity_words(self.state)
+        if self.replication.fitness != self._sent_fitness:
+            self._sent_fitness = self.replication.fitness
+            words += [b"FITNESS", self._sent_fitness.encode()]
         if self.replication.quorum is not None:
             words += self.replication.quorum.confirmation()
         self._request(*words)
@@ -434,6 +438,7 @@ class MasterLink(LinkOwner):
         session = self.session
         assert session is not None
         self.stage = STREAMING
+        self._sent_fitness = ""
         self._pause_ms = 0
         self.applier = Applier(self.replica, session, self.stream.database)
         session.is_paused = self.state.memory.holds_writes

@@ -16,6 +16,7 @@ from redoubt.hooks.process import ProcessHook
 from redoubt.interfaces import Link
 from redoubt.runtime.busy.blocking_request import send_blocking_request
 from redoubt.runtime.files import disk
+from redoubt.runtime.net import retransmissions
 from redoubt.runtime.net.stream import Stream
 from redoubt.runtime.system.free_pages import FreePages
 from redoubt.runtime.system.real_memory import RealMemory
@@ -84,6 +85,16 @@ class RunningProcess(ProcessHook):
 
     def socket_bytes(self, link: Link) -> int:
         return link.handle.charged_bytes() if isinstance(link.handle, Stream) else 0
+
+    def tcp_counters(self, link: Link) -> tuple[int, int, int]:
+        stream = link.handle
+        if isinstance(stream, Stream) and stream.descriptor >= 0:
+            return retransmissions.tcp_counters(stream.descriptor)
+        return (0, 0, 0)
+
+    def retransmit_promptly(self, link: Link) -> None:
+        if isinstance(link.handle, Stream) and link.handle.descriptor >= 0:
+            retransmissions.retransmit_promptly(link.handle.descriptor)
 
     def guard(self, budget: MemoryBudget, ceiling_bytes: int) -> None:
         self._memory.guard(budget, ceiling_bytes)

@@ -141,6 +141,11 @@ class Server:
         return is_refused or (self.status is not None and self.status.busy)
 
     @property
+    def may_be_sick(self) -> bool:
+        """Whether the server has packet loss or a slow disk, or has recently handed over for that reason."""
+        return self.status is not None and bool(self.status.symptom or self.status.handed_over)
+
+    @property
     def is_building_indexes(self) -> bool:
         """Whether the server has its data, but still has to index the data before it can answer queries."""
         status = self.status

@@ -64,15 +64,15 @@ def why_not_caught_up(shard: Shard, server: Server) -> str:
 
 
 def best_candidate(view: ClusterView, among: Iterable[Server]) -> Server | None:
-    """Choose a replica: complete indexes, fewest masters in the zone and on the node, newest data."""
+    """Choose a replica: healthy, indexed, fewest masters in the zone and on the node, newest data."""
     masters = [shard.master for shard in view.shards if shard.master is not None]
     zones = Counter(zone_of(view, one) for one in masters)
     nodes = Counter(one.pod.node for one in masters)
 
-    def rank(server: Server) -> tuple[bool, int, int, int, int]:
+    def rank(server: Server) -> tuple[bool, bool, int, int, int, int]:
         offset = server.status.repl_offset if server.status is not None else 0
         spread = zones[zone_of(view, server)], nodes[server.pod.node]
-        return (server.is_building_indexes, *spread, -offset, server.serial)
+        return (server.may_be_sick, server.is_building_indexes, *spread, -offset, server.serial)
 
     return min(among, key=rank, default=None)
 

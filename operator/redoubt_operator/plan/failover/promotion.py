@@ -72,7 +72,13 @@ def best_replica(shard: Shard, excluded_ids: frozenset[str] = frozenset()) -> Se
     candidates = [one for one in candidates if one.node_id not in excluded_ids] or candidates
     # Members are read one by one. A replica may already follow a sibling that was read before it won.
     node_ids = {one.node_id for one in candidates}
-    return min(candidates, key=lambda one: (_master_id(one) in node_ids, _newest_first(one)), default=None)
+
+    def rank(one: Server) -> tuple[bool, bool, tuple[int, int, int]]:
+        follows_sibling = _master_id(one) in node_ids
+        # Around a switchover, two members seem to follow each other. Forcing the loser would lose writes.
+        return follows_sibling, follows_sibling and one.node_id not in shard.owner_ids[:1], _newest_first(one)
+
+    return min(candidates, key=rank, default=None)
 
 
 def newest_copy(shard: Shard) -> Server | None:

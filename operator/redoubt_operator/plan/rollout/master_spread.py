@@ -92,7 +92,7 @@ def _switches(view: ClusterView) -> Iterator[_Switch]:
     before = _skew(view, masters)
     for shard in view.shards:
         for candidate in caught_up_replicas(shard):
-            if view.host(candidate) is None:
+            if view.host(candidate) is None or candidate.may_be_sick:
                 continue
             after = _skew(view, [candidate if one is shard.master else one for one in masters])
             if after < before:

@@ -15,6 +15,7 @@ from redoubt_operator.plan.core.conditions import previous_condition
 from redoubt_operator.plan.core.draft import Blocker, Draft
 from redoubt_operator.plan.core.messages import abridged, sentences
 from redoubt_operator.plan.core.view import ClusterView, ServerState
+from redoubt_operator.plan.failover.sick_master import handover_events
 from redoubt_operator.plan.status.shard_table import recorded_restarts
 
 Kind = Literal["Normal", "Warning"]
@@ -30,6 +31,7 @@ def status_events(
         *_losses(draft),
         *_transitions(view, conditions, draft),
         *_master_changes(view),
+        *handover_events(view),
         *_restarts(view),
         *_switchover(view, draft),
         *_blockers(view, blockers),

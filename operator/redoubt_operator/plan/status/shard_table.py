@@ -16,6 +16,7 @@ from redoubt_operator.model.slots import format_slots
 from redoubt_operator.plan.copies.ledger import discarded_at
 from redoubt_operator.plan.core.draft import Draft
 from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Shard
+from redoubt_operator.plan.failover.sick_master import handover_cause
 from redoubt_operator.plan.status.search_status import indexed_percent
 
 METRICS_PERIOD_S: Final = 30.0
@@ -153,6 +154,8 @@ def _member(shard: Shard, server: Server, old: Mapping[str, Any]) -> dict[str, A
         member["indexedPercent"] = percent
     if server.status is not None and server.status.diverged:
         member["divergedCopy"] = server.status.diverged
+    if cause := handover_cause(server) if server.status else old.get("handedOver"):
+        member["handedOver"] = cause
     if at := discarded_at(server) or old.get("discardedAt"):
         member["discardedAt"] = at
     return member

@@ -536,6 +536,7 @@ def _shard_schema() -> Schema:
                 "description": "Whether the member restarted with missing data.",
             },
             "discardedAt": text("Time when the member last gave up writes in a full sync."),
+            "handedOver": text("Why the member recently gave up the master role: packet-loss or slow-disk."),
             "divergedCopy": text(
                 "File that preserves a former master's data, including writes lost in a failover."
             ),

@@ -137,6 +137,7 @@ def status_pairs(cluster: Cluster, now_ms: int) -> list[tuple[str, str | int]]:
         ("highest-database", max([one.database for one in cluster.state.keyspaces if len(one)], default=0)),
         ("bootstrap-marker", bootstrap_marker(cluster.state.keyspaces[0])),
         ("out-of-sync", replication.out_of_sync),
+        *cluster.health.status(),
         *cluster.state.search.build_status(),
         *replication.synchronous.status(),
         *cluster.state.sites.status(),

@@ -66,10 +66,21 @@ class ManualFailover:
         self.final_offset = -1
         # When an order arrived that the master has not confirmed yet, or 0.
         self.ordered_ms = 0
+        self.has_symptom = False  # set by `redoubt.cluster.health`
+        # The config epoch of the last master that has sent an order, and whether it has sent several.
+        self._ordered_epoch = -1
+        self._is_repeated = False
 
     @property
     def is_in_progress(self) -> bool:
         return self.deadline_ms > 0
+
+    @property
+    def is_hurried(self) -> bool:
+        """Return whether the master may be sick, so that a switchover omits what safety does not need."""
+        master = self.topology.myself.master
+        is_same = master is not None and master.config_epoch == self._ordered_epoch
+        return self.has_symptom or (is_same and self._is_repeated)
 
     # As the replica.
 
@@ -112,7 +123,15 @@ class ManualFailover:
         master = self.topology.myself.master
         if not message.mflags & messages.MASTER_PAUSED or master is None:
             return
-        if not self.is_in_progress and message.is_redoubt and message.mark_flags & messages.MARK_SUCCEED:
+        is_order = message.is_redoubt and message.mark_flags & messages.MARK_SUCCEED != 0
+        if is_order:
+            self._is_repeated = self._ordered_epoch == message.config_epoch
+            self._ordered_epoch = message.config_epoch
+        if is_order and self.is_hurried and self.topology.synchronous.roster is not None:
+            # The proof of a synchronous shard protects every write, even if the order is outdated.
+            self._start(now_ms)
+            self._take_offset(message, now_ms)
+        elif is_order and not self.is_in_progress:
             self._start(now_ms)
             self.deadline_ms = now_ms + ORDER_TIMEOUT_MS
             self.ordered_ms = now_ms

@@ -74,6 +74,8 @@ class Voter:
         self._candidate_id = ""
         self._pending: dict[str, PendingRequest] = {}  # the latest request, by the master's ID
         self.master_since_ms = 0
+        # This master is handing over because of its disk, on which an fsync would outlast the election.
+        self.spares_disk = False
         # Why the last request was refused, for the log and the tests.
         self.refusal = ""
 
@@ -212,10 +214,18 @@ class Voter:
         master.voted_ms = now_ms
         master.voted_for = candidate.node_id
         master.voted_epoch = self.topology.current_epoch
-        self.file.mark(is_urgent=True)
+        self.file.mark(is_urgent=not (self.spares_disk and self._has_no_rival(master)))
         log.warning(
             "Failover auth granted to %s for epoch %d", candidate.node_id, self.topology.current_epoch
         )
+
+    def _has_no_rival(self, master: ClusterNode) -> bool:
+        """Return whether no second candidate can win this epoch, even if this master forgets its vote.
+
+        That holds for the only replica of the only voter. Of two voters, the other voter remembers.
+        """
+        count = len(self.topology.voters())
+        return master is self.topology.myself and (count == 2 or (count == 1 and len(master.replicas) == 1))
 
     def _send(self, candidate: ClusterNode, now_ms: int) -> None:
         self.bus.send_to(candidate, self.bus.header(messages.AUTH_ACK), now_ms)

@@ -92,7 +92,7 @@ class SynchronousShard(QuorumHook):
         leader = self.leader
         if leader is None:
             return 0
-        if self.manual_failover.is_in_progress:
+        if self._renews_lease():
             return self._renewed_ms + RENEW_MS
         return leader.serves_from_ms if self.state.now_ms < leader.serves_from_ms else 0
 
@@ -243,9 +243,12 @@ class SynchronousShard(QuorumHook):
             self.takeover.finish()
         if self.leader is not None:
             self.leader.review()
-            if self.manual_failover.is_in_progress and now_ms - self._renewed_ms >= RENEW_MS:
+            if self._renews_lease() and now_ms - self._renewed_ms >= RENEW_MS:
                 self._renewed_ms = now_ms
                 self.state.replication.synchronous.probe()
+
+    def _renews_lease(self) -> bool:
+        return self.manual_failover.is_in_progress and not self.manual_failover.is_hurried
 
     def _has_proof(self, now_ms: int) -> bool:
         if not self.member.data_term and self._has_nothing_to_lose():
@@ -254,6 +257,8 @@ class SynchronousShard(QuorumHook):
             return True
         if now_ms < self._yields_until_ms or not self.fence.is_confirmed(now_ms):
             return False
+        if self.manual_failover.is_in_progress and self.manual_failover.is_hurried:
+            return False  # A new term would void the proof of a successor that is only slow.
         return not self.takeover.objection(False)
 
     def _has_nothing_to_lose(self) -> bool:

@@ -175,6 +175,8 @@ class Takeover(PromotionGuard):
         master = self.topology.myself.master
         if master is None or master.is_suspected or self.manual_failover.final_offset < 0:
             return False
+        if self.manual_failover.is_hurried:
+            return False
         report = evidence.reports.get(master.node_id)
         return report is None or report.offset > self.state.replication.offset
 

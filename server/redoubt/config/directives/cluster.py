@@ -179,6 +179,11 @@ ROWS: Final[list[Directive]] = [
         is_renamed=True,
     ),
     Directive(
+        "cluster-sick-master-switchover",
+        YesNo(),
+        "In managed mode, switch over to a healthy replica after sustained packet loss or a slow disk.",
+    ),
+    Directive(
         "cluster-slot-stats-enabled",
         YesNo(),
         "Record CPU time and network bytes per slot for `CLUSTER SLOT-STATS`. This times every command, "

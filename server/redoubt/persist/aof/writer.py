@@ -35,6 +35,8 @@ POSTPONED_MS_MAX: Final = 1000
 # disk.
 POSTPONED_SHARE: Final = 8
 RETRIED_SHARE: Final = 4
+# A write that takes this long has waited for the disk. CPU throttling pauses a process for up to 100 ms.
+SLOW_WRITE_MS: Final = 200
 
 
 class AofWriter:
@@ -133,6 +135,9 @@ class AofWriter:
     def appended(self, job: Append, error: str, now_ms: int) -> None:
         """Handle the outcome of a write. Failed chunks return to the front of the buffer."""
         self.files.tried_ms = now_ms
+        duration_ms = self.state.process.monotonic_ms() - job.began_ms
+        if duration_ms >= SLOW_WRITE_MS:
+            self.log.blocked_ms += duration_ms
         if error:
             if job.entry is not self.current:
                 self._revert_to(job.entry, job.at)
@@ -164,6 +169,7 @@ class AofWriter:
         if config.no_appendfsync_on_rewrite and (self.log.is_rewriting or self.state.persistence.is_saving()):
             return
         self.is_syncing = True
+        self.log.fsync_began_ms = now_ms
         self._is_unsynced = False
         self.synced_ms = now_ms
         self.state.effects.append(
@@ -173,6 +179,7 @@ class AofWriter:
     def synced(self, offset: int, error: str, now_ms: int) -> None:
         """Handle the outcome of an fsync. After a failure, only a new base file is reliable."""
         self.is_syncing = False
+        self.log.fsync_began_ms = 0
         if self.pending:
             self.log.is_dirty = True
         if error:
@@ -266,6 +273,7 @@ class Append(FileJob):
             self.size_bytes += len(chunk)
         self.offset = offset
         self.is_synced = is_synced
+        self.began_ms = owner.state.process.monotonic_ms()
 
     def done(self, error: str, now_ms: int) -> None:
         self.owner.appended(self, error, now_ms)

@@ -31,14 +31,14 @@ NO_ADDRESS: Final = bytes(16)
 
 def bound_queues(descriptor: int) -> None:
     """Limit both queues of a new connection."""
-    _set_option(descriptor, socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT, UNSENT_BYTES_MAX)
+    set_option(descriptor, socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT, UNSENT_BYTES_MAX)
     if _round_trip_us(descriptor) <= NEARBY_RTT_US_MAX:
-        _set_option(descriptor, socket.SOL_SOCKET, socket.SO_RCVBUF, RECEIVE_BUFFER_BYTES)
+        set_option(descriptor, socket.SOL_SOCKET, socket.SO_RCVBUF, RECEIVE_BUFFER_BYTES)
 
 
 def unbound_send_queue(descriptor: int) -> None:
     """Restore the default for a replica, because only the writes in the kernel survive a killed master."""
-    _set_option(descriptor, socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT, 0)
+    set_option(descriptor, socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT, 0)
 
 
 def kernel_bytes(descriptor: int) -> int:
@@ -54,7 +54,8 @@ def reset_connection(descriptor: int) -> None:
     ctypes.CDLL(None).connect(descriptor, NO_ADDRESS, len(NO_ADDRESS))
 
 
-def _set_option(descriptor: int, level: int, option: int, value: int) -> None:
+def set_option(descriptor: int, level: int, option: int, value: int) -> None:
+    """Set a socket option, if the kernel has the option."""
     tcp = socket.socket(socket.AF_INET, socket.SOCK_STREAM, 0, descriptor)
     try:
         tcp.setsockopt(level, option, value)
@@ -64,13 +65,17 @@ def _set_option(descriptor: int, level: int, option: int, value: int) -> None:
         tcp.detach()
 
 
-def _round_trip_us(descriptor: int) -> int:
+def tcp_info(descriptor: int, size_bytes: int) -> bytes:
+    """Return the beginning of a socket's struct tcp_info, or less if the kernel does not provide it."""
     tcp = socket.socket(socket.AF_INET, socket.SOCK_STREAM, 0, descriptor)
     try:
-        return int(
-            TCP_INFO_RTT.unpack(tcp.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, TCP_INFO_RTT.size))[0]
-        )
-    except (OSError, struct.error):
-        return 0
+        return tcp.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, size_bytes)
+    except OSError:
+        return b""
     finally:
         tcp.detach()
+
+
+def _round_trip_us(descriptor: int) -> int:
+    data = tcp_info(descriptor, TCP_INFO_RTT.size)
+    return int(TCP_INFO_RTT.unpack(data)[0]) if len(data) == TCP_INFO_RTT.size else 0

@@ -276,6 +276,19 @@ def test_a_missing_connection_secret_does_not_delay_spreading():
     assert len(kinds(planned, PublishConnection)) == len(kinds(planned, Handover)) == 1
 
 
+@pytest.mark.parametrize(
+    ("report", "count"), [({}, 1), ({"symptom": "packet-loss"}, 0), ({"handed_over": "slow-disk"}, 0)]
+)
+def test_balancing_moves_no_master_to_a_sick_member(report, count):
+    world = spread_world({})
+    gather(world, "a")
+    world.reconcile()
+    seen = world.observe()
+    members = tuple(replace(one, status=replace(one.status, **report)) for one in seen.members)
+    planned = plan(world.spec, replace(seen, members=members), world.now_s + STABLE_S + 1)
+    assert len(kinds(planned, Handover)) == count
+
+
 def test_masters_stay_where_they_are_when_that_is_switched_off():
     world = spread_world({"placement": {"spread": {"masters": "Off"}}})
     gather(world, "a")
