@@ -144,10 +144,9 @@ async def trust_members(
     key = identity.member_key(meta.uid, keyring.password(action.password))
     words = [action.target.uid, identity.cluster_id(meta.namespace, meta.uid)]
     words += [identity.key_id(meta.uid, action.password), key, "ADD" if action.keeps_other_keys else "ONLY"]
+    words += [*action.exempt_ips, *(("PODS", *action.pod_ips) if action.pod_ips else ())]
     connection = pool.existing(action.target.uid)
-    await connection.call(
-        "REDOUBT", "TRUST", *words, *action.exempt_ips, deadline_s=deadline_s, secrets=[key]
-    )
+    await connection.call("REDOUBT", "TRUST", *words, deadline_s=deadline_s, secrets=[key])
 
 
 def _rendered(

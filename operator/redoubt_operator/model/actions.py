@@ -420,6 +420,7 @@ class TrustMembers:
     password: str = field(repr=False)
     keeps_other_keys: bool
     exempt_ips: tuple[str, ...]
+    pod_ips: tuple[str, ...]  # If given, the server drops all other addresses that it knows.
     because: str
     shard: int | None = None
 

@@ -168,6 +168,20 @@ def test_a_copy_of_all_files_does_not_reach_the_original(start, shard):
 
 
 @pytest.mark.process
+def test_an_address_that_no_pod_has_is_not_advertised_until_the_node_is_met(shard):
+    master, replica = shard
+    address = f"{HOST}:{master.port}@".encode()
+    master.pause()
+    replica.kill()
+    replica.start()
+    assert address in replica.trust("a", "PODS", HOST).ask("CLUSTER", "NODES")
+    assert address not in replica.trust("a", "PODS", "10.0.0.9").ask("CLUSTER", "NODES")
+    assert str(master.port) not in repr(replica.ask("CLUSTER", "SLOTS")[0][2][:2])
+    master.resume()
+    replica.replicate(master)
+
+
+@pytest.mark.process
 def test_a_restarted_member_rejoins_a_full_master_during_a_rotation_without_the_operator(shard):
     master, replica = shard
     replica.kill()

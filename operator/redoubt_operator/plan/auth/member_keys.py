@@ -41,8 +41,10 @@ def reconcile_member_keys(view: ClusterView, draft: Draft) -> None:
         else:
             continue
         if not server.is_busy:
+            # The volume of a new Pod may be a copy, with the addresses of another cluster.
+            ips = () if status.member_keys else tuple(one.pod.ip for one in _running(view))
             draft.actions.append(
-                TrustMembers(target(server), password, not is_everywhere, older, because, server.shard)
+                TrustMembers(target(server), password, not is_everywhere, older, ips, because, server.shard)
             )
             draft.requeue(SOON_S)
 

@@ -236,7 +236,7 @@ def _restored(spec: ClusterSpec, draft: Draft) -> tuple[Condition, ...]:
 
 
 def _all_agree(view: ClusterView) -> Condition:
-    """Check that every serving member reports the cluster as up and knows all other members."""
+    """Check that every serving member reports the cluster as up and knows where all other members are."""
     serving = [
         one
         for shard in view.shards
@@ -248,9 +248,14 @@ def _all_agree(view: ClusterView) -> Condition:
     if down:
         message = f"The cluster state is still fail on {named('Pod', sorted(down))}."
         return Ready.CLUSTER_DOWN_SEEN(message)
-    ids = {one.node_id for one in serving}
     seen = [one for one in serving if not isinstance(one.nodes, Unknown)]
-    apart = [one.pod.name for one in seen if not ids <= one.known_ids]
+    ips = {one.node_id: one.pod.ip for one in serving}
+    apart = [
+        one.pod.name
+        for one in seen
+        if not ips.keys() <= one.known_ids
+        or any(ips.get(node.node_id, node.ip) != node.ip for node in one.known_nodes)
+    ]
     if apart:
         message = f"Waiting for {named('Pod', sorted(apart))} to discover all other members."
         return Ready.MEMBERS_MEETING(message)

@@ -139,7 +139,7 @@ class Gossip:
 
     def dial(self, node: ClusterNode, now_ms: int) -> None:
         """Connect to a node. The attempt counts as a PING, so that an unreachable host times out."""
-        if self.state.trust.is_isolated():
+        if not node.ip or self.state.trust.is_isolated():
             return
         self.bus.dial(node, now_ms)
         if not node.ping_sent_ms:

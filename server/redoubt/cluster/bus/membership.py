@@ -138,11 +138,26 @@ class Membership:
             node.bus_port,
         )
         node.flags |= NOADDR
-        node.ip, node.port, node.bus_port, node.tls_port = "", 0, 0, 0
-        self.bus.drop(node)
-        self.file.mark()
+        self._drop_address(node)
         if self.state.config.cluster_refused_is_down:
             self.failures.suspect_at_once(node, now_ms)
+
+    def keep_addresses(self, ips: set[str], now_ms: int) -> None:
+        """Drop all other addresses. A copied nodes.conf would redirect clients to the original cluster.
+
+        The nodes do not get NOADDR, which a synchronous shard takes as proof that a process has ended.
+        """
+        for node in self.topology.sorted_nodes():
+            if node is not self.topology.myself and node.is_known and node.ip and node.ip not in ips:
+                log.warning("No Pod of this cluster has the address of node %s (%s)", node.node_id, node.ip)
+                self._drop_address(node)
+                self.failures.suspect(node, now_ms)  # Gossip updates only the address of a suspected node.
+
+    def _drop_address(self, node: ClusterNode) -> None:
+        node.ip, node.port, node.bus_port, node.tls_port = "", 0, 0, 0
+        self.bus.drop(node)
+        self.topology.version += 1
+        self.file.mark()
 
     # Addresses.
 

@@ -35,7 +35,7 @@ _WORD: Final = frozenset(b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0
 
 @command(
     "REDOUBT TRUST",
-    "pod-uid cluster-id secret-id secret <ADD | ONLY> [exempt-ip [exempt-ip ...]]",
+    "pod-uid cluster-id secret-id secret <ADD | ONLY> [exempt-ip [exempt-ip ...]] [PODS ip [ip ...]]",
     group=CLUSTER,
     flags=ADMIN | NOSCRIPT | LOADING | STALE,
     since="7.2.0",
@@ -55,10 +55,15 @@ def set_trust(ctx: Session, argv: list[bytes]) -> Reply:
         raise CommandError(b"ERR a member key needs at least %d characters" % KEY_LENGTH_MIN)
     trust.cluster_id = argv[3].decode()
     trust.add_key(argv[4].decode(), argv[5].decode(), argv[6].upper() == b"ADD")
-    trust.exempt_ips = [word.decode() for word in argv[7:]]
+    words = [word.decode().lower() for word in argv[7:]]
+    pods_at = words.index("pods") if "pods" in words else len(words)
+    trust.exempt_ips = words[:pods_at]
+    if pod_ips := words[pods_at + 1 :]:
+        cluster.membership.keep_addresses(set(pod_ips), state.now_ms)
     state.request(trust.save_effect())
     cluster.bus.close_untrusted()
     cluster.gossip.tick(state.now_ms)  # Dial now, because an election may need the vote of this node.
+    cluster.settle(state.now_ms)
     return OK
 
 
