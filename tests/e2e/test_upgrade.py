@@ -14,10 +14,13 @@ from tests.e2e.lifecycle import wait, wait_until_idle
 pytestmark = pytest.mark.cluster
 
 
-def test_an_upgrade_under_clients_loses_nothing_and_no_client_sees_an_error(deployment: Deployment) -> None:
+@pytest.mark.parametrize("release", [RELEASES[0], pytest.param(RELEASES[-1], marks=pytest.mark.proof)])
+def test_an_upgrade_under_clients_loses_nothing_and_no_client_sees_an_error(
+    deployment: Deployment, release: str
+) -> None:
     if not isinstance(deployment.platform, DevCluster):
         pytest.skip("only a devcluster has the released version beside today's")
-    scenario = UpgradeScenario(deployment)
+    scenario = UpgradeScenario(deployment, release=release)
     scenario.run(replicasPerShard=1, resources=RESOURCES)
     print(*scenario.steps, f"{scenario.writes} writes", sep="\n")
     assert (scenario.lost, scenario.errors) == ([], [])
