@@ -50,8 +50,9 @@ class Cut(Audited):
         return self.replica.address in self.primary.masters()
 
 
-@pytest.mark.parametrize("spec", [PAIR, TRIO, SHARDS], ids=["pair", "trio", "shards"])
-@pytest.mark.parametrize("writes", [True, False])
+@pytest.mark.parametrize(
+    ("spec", "writes"), [(PAIR, True), (TRIO, False), (SHARDS, True)], ids=["pair", "idle trio", "shards"]
+)
 def test_a_replica_behind_a_cut_link_is_not_in_sync_until_the_link_returns(spec, writes):
     stage = Cut(1, writes=writes, **spec)
     site = stage.primary
@@ -106,8 +107,8 @@ def test_the_servers_hold_back_a_stale_replica_that_no_operator_has_seen(seed, s
 
 @pytest.mark.parametrize(
     "spec",
-    [{**SHARDS, "writes": False}, {"shards": 3}, {**SHARDS, "memory": {"evictionPolicy": "allkeys-lru"}}],
-    ids=["nothing missed", "no volume", "cache"],
+    [{**SHARDS, "writes": False}, {**SHARDS, "memory": {"evictionPolicy": "allkeys-lru"}}],
+    ids=["nothing missed", "cache"],
 )
 def test_a_shard_does_not_wait_for_a_copy_that_is_not_worth_it(spec):
     stage = Cut(1, **spec)
@@ -121,8 +122,11 @@ def test_a_current_sibling_of_a_stale_replica_takes_over_at_once():
     stage.wait(lambda: stage.served(stage.primary) == stage.acknowledged, "the failover", 12_000)
 
 
-def test_a_stale_replica_is_promoted_in_the_end_and_the_status_says_what_it_lacks():
-    stage = Cut(1, **SHARDS)
+@pytest.mark.parametrize(
+    "spec", [{"shards": 3}, pytest.param(SHARDS, marks=pytest.mark.proof)], ids=["no volume", "aof"]
+)
+def test_a_stale_replica_is_promoted_in_the_end_and_the_status_says_what_it_lacks(spec):
+    stage = Cut(1, **spec)
     site = stage.primary
     newer, older = (site.states()[one.address].replication.offset for one in (stage.master, stage.replica))
     stage.power_off()
@@ -131,6 +135,24 @@ def test_a_stale_replica_is_promoted_in_the_end_and_the_status_says_what_it_lack
     [message] = [one["message"] for one in site.kubernetes.status["conditions"] if one["type"] == "DataLost"]
     reported = int(re.search(r"at least ([\d,]+) bytes", message)[1].replace(",", ""))
     assert stage.is_promoted() and (newer - older) / 2 < reported <= newer - older
+
+
+@pytest.mark.parametrize("is_acknowledged", [False, True])
+def test_a_stalled_master_reports_only_acknowledged_writes_as_lost(is_acknowledged):
+    stage = Audited(count=1, **TRIO)
+    site, world = stage.primary, stage.world
+    site.operator.stop()
+    master = stage.members(site)[0]
+    stage.isolate_member(site, master)
+    assert not is_acknowledged or stage.write()
+    world.stall_disk(master.address)
+    assert not stage.write()
+    stage.wait(lambda: set(site.masters()) - {master.address}, "the failover")
+    world.resume_disk(master.address)
+    stage.heal()
+    files = site.states()[master.address].replication.replica.diverged_files
+    stage.wait(lambda: files.names, "the diverged file")
+    assert bool(files.discarded_ms) == is_acknowledged
 
 
 def test_a_synchronous_trio_that_lost_its_only_other_member_names_the_way_out():

@@ -248,6 +248,7 @@ class Cluster(ClusterRouter):
         # A synchronous write is acknowledged only after a replica has confirmed it.
         if self.fence.could_be_replaced_in(stall_ms) and not self.state.replication.synchronous.is_on:
             self.state.close_unanswered()
+            self.state.replication.replies_dropped()
 
     def is_changing_owner(self, key: bytes) -> bool:
         return key_slot(key) in self.routing.held

@@ -206,6 +206,9 @@ class ReplicationHook:
         """Return a replica's reported fitness, or "" if the replica could not catch up in a switchover."""
         return ""
 
+    def replies_dropped(self) -> None:
+        """Note that no client gets a reply to this iteration's writes, so losing them is no data loss."""
+
     def copy_status(self) -> list[tuple[str, str | int]]:
         """Return the fields of REDOUBT STATUS about writes that may exist only on this node."""
         return []

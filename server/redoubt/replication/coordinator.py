@@ -161,11 +161,17 @@ class Replication(ReplicationHook):
             self.older_replicas.settle(is_complete=True)
         if self.stream.pending:
             self._pass_on()
+        self.stream.answered_offset = self.stream.flushed_offset
+        self.stream.flushed_offset = self.stream.written_offset
         if self._is_popularity_due:  # Only here is it certain that no link is within a transaction.
             self._is_popularity_due = False
             for peer in self.master.peers:
                 peer.send_popularity()
         self.master.budget.throttle.check(is_iteration_over=True)
+
+    def replies_dropped(self) -> None:
+        if self.stream.answered_offset < self.stream.flushed_offset:
+            self.stream.unanswered = (self.stream.answered_offset, self.stream.flushed_offset)
 
     def _pass_on(self) -> None:
         """Pass the pending writes to the backlog, the replicas and the AOF."""

@@ -31,7 +31,8 @@ class Replica:
         self.replication = master.replication
         self.diverged_save: DivergedSave | None = None
         self.diverged_files = DivergedFiles(self.state)
-        # Whether the offered snapshot has the last write, and the last write that a file has or cannot get.
+        # Whether the offered snapshot has the last acknowledged write, and the last write that a file has or
+        # cannot get.
         self._verdict = Verdict.UNKNOWN
         self._preserved_write = ""
         self.discard = Discard()
@@ -80,10 +81,10 @@ class Replica:
     def must_preserve(self, offered_offset: int, offered: History) -> bool:
         """Return whether a full sync would destroy writes that may exist only here."""
         write = self.stream.last_write()
-        self._verdict = offered.judge(write)
+        self._verdict = offered.judge(self.stream.history().locate(self.stream.acknowledged_offset()))
         if self.state.cluster is None or not any(map(len, self.state.keyspaces)):
             return False
-        if self._verdict is Verdict.CONTAINS or write.text() == self._preserved_write:
+        if offered.judge(write) is Verdict.CONTAINS or write.text() == self._preserved_write:
             return False
         if self.replication.has_own_writes:
             return True

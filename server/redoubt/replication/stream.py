@@ -85,6 +85,11 @@ class ReplicationStream:
         self.written_offset = 0
         # The offset from which this process has produced the stream.
         self.own_offset = 0
+        # `written_offset` at the end of the last event-loop iteration and of the iteration before it.
+        self.flushed_offset = 0
+        self.answered_offset = 0
+        # The range of offsets whose writes never got a reply, because the disk stalled.
+        self.unanswered = (0, 0)
         # On a standby master: the time before which the stream has every write. 0 without a link.
         self.upstream_ms = 0
         self.forget_replids()
@@ -158,6 +163,11 @@ class ReplicationStream:
     def last_write(self) -> Point:
         """Return the point that another dataset must have in order to contain this dataset."""
         return self.history().locate(min(self.written_offset, self.replication.offset))
+
+    def acknowledged_offset(self) -> int:
+        """Return the end of the last write whose reply may have reached a client."""
+        start, end = self.unanswered
+        return min(start if end == self.written_offset else self.written_offset, self.replication.offset)
 
     def take_history(self, fields: dict[bytes, bytes]) -> None:
         """Take the history of a loaded dataset. In an older file, any byte may belong to a write."""
@@ -302,6 +312,7 @@ class ReplicationStream:
         """Start producing the stream under a new ID. The old ID stays valid up to the current offset."""
         self.is_replid_known = False
         self.timestamps.restart(self.state.now_ms)
+        self.unanswered = (0, 0)
         self.ancestors = self.history()
         self.own_offset = self.replication.offset
         self.replication.replid2 = self.replication.replid
