@@ -80,6 +80,15 @@ def test_a_master_with_a_stalled_disk_is_replaced_and_never_acknowledges_the_blo
     assert pair.writers.missing(0) == []
 
 
+def test_the_writers_catch_a_promotion_that_does_not_wait_for_the_lease() -> None:
+    pair = Pair()
+    pair.invariants.look = lambda: None  # It would report the two masters before any client does.
+    pair.isolate(pair.near)
+    pair.must(pair.replica, "CLUSTER", "FAILOVER", "TAKEOVER")
+    with pytest.raises(AssertionError, match="follows"):
+        pair.world.run(LONG_MS)
+
+
 def test_a_brief_disk_stall_only_delays_the_reply() -> None:
     pair = Pair()
     pair.world.stall_disk(pair.master)

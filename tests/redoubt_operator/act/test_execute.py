@@ -32,6 +32,7 @@ from redoubt_operator.model.actions import (
     LabelPod,
     Meet,
     NameVoters,
+    NameWitnesses,
     PatchClaim,
     RaiseLease,
     RecordEvent,
@@ -112,6 +113,9 @@ COMMANDS = [
     (AssignMaster(TARGET, 7, 5, BECAUSE, is_newest=True), "REDOUBT ROLE master 7 5 FORCE-NEWEST"),
     (AssignReplica(TARGET, 7, 5, "m" * 40, BECAUSE), f"REDOUBT ROLE replica 7 5 {'m' * 40}"),
     (NameVoters(TARGET, 3, 5, ("a", "b", "c"), BECAUSE), "REDOUBT VOTERS 3 5 a b c"),
+    (NameWitnesses(TARGET, 3, 5, ("a",), ("b",), BECAUSE), "REDOUBT WITNESSES 3 5 a EXCLUDE b"),
+    (AssignMaster(TARGET, 7, 5, BECAUSE, tie_break=3), "REDOUBT ROLE master 7 5 TIE-BREAK 3"),
+    (ForceFailover(TARGET, "a", BECAUSE, tie_break=3), "REDOUBT FAILOVER a TIE-BREAK 3"),
     (
         AddSlots(TARGET, (SlotRange(0, 5460), SlotRange(9999, 9999)), BECAUSE),
         "CLUSTER ADDSLOTSRANGE 0 5460 9999 9999",

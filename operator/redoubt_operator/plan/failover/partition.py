@@ -22,7 +22,9 @@ def broken_links(view: ClusterView) -> dict[frozenset[str], int]:
     """Return the age of each broken link, by the node IDs of its ends."""
     links: dict[frozenset[str], int] = {}
     for server in view.servers:
-        for node_id, age_ms in server.status.unanswered_ms.items() if server.status else ():
+        if server.status is None or server.is_busy:  # A server reads no PONG while a script runs.
+            continue
+        for node_id, age_ms in server.status.unanswered_ms.items():
             link = frozenset((server.node_id, node_id))
             links[link] = max(age_ms, links.get(link, 0))
     return links

@@ -66,7 +66,9 @@ def _send(view: ClusterView, record: Record, draft: Draft) -> None:
         if status is None or status.witnesses_version < 0 or server.node_id in excluded:
             continue
         wanted = record.witnesses(record.find(server.node_id))
-        if status.witnesses_version < record.version or (wanted & server.known_ids) - status.witness_ids:
+        lacking = wanted - status.witness_ids  # A member reports only the witnesses that it knows.
+        is_behind = status.witnesses_version < record.version or (lacking and lacking & server.known_ids)
+        if is_behind and not server.is_busy:
             because = f"Pod {server.pod.name} needs version {record.version} of status.tieBreaker."
             fence = record.version, view.seen.lease_transitions
             draft.actions.append(
