@@ -18,6 +18,7 @@ from tests.marks import SLOW_MODULE
 from tests.sim.machines import CONTROL_PLANE, Machines
 from tests.sim.node_schedules import Schedule
 from tests.sim.seeds import seeds
+from tests.sim.shards import fields_of
 
 pytestmark = SLOW_MODULE
 
@@ -158,6 +159,19 @@ def test_a_replica_that_exits_while_no_operator_runs_pauses_no_write(fault: str)
     pair.operator.stop()
     getattr(pair.kubernetes, fault)(pair.pods_on(pair.far)[0].pod.name)
     assert max(pair.pause_ms(), pair.pause_ms()) <= UNINTERRUPTED_MS
+
+
+@pytest.mark.parametrize(("cut_ms", "is_excluded"), [(4_000, False), (LONG_MS, True)])
+def test_a_master_with_a_symptom_loses_its_replica_only_to_a_lasting_cut(
+    cut_ms: int, is_excluded: bool
+) -> None:
+    pair = Pair()
+    pair.host(pair.master).fsync_ms = pair.host(pair.replica).fsync_ms = 4_000
+    pair.world.run(LONG_MS)
+    assert fields_of(pair.client.ask(pair.master, "REDOUBT", "STATUS"))["symptom"]
+    pair.block(pair.near, pair.far)
+    pair.world.run(cut_ms)
+    assert (pair.states() != ["Armed", "Armed"]) == is_excluded
 
 
 def test_a_master_that_only_the_operator_cannot_reach_stays() -> None:

@@ -12,6 +12,10 @@ from redoubt_operator.plan.core.view import ClusterView, Server, Shard
 from redoubt_operator.plan.failover.voters import voter_ids
 
 FAILED_MS: Final = 3_000  # The node timeout. By then every member has reported the fault.
+# Once every member has reported, an earlier exclusion is in place by the time that the lease ends.
+LOST_MS: Final = 2_000
+# Packet loss and slow disks delay PONGs. An exclusion would stop the switchover that cures them.
+SYMPTOM_MS: Final = 6_000
 ELECTED_MS: Final = 9_000  # An election that seemed possible would have succeeded by then.
 LASTING_MS: Final = (
     30_000  # A lost member is then excluded anyway, so that the rest can survive another fault.
@@ -27,7 +31,8 @@ def broken_links(view: ClusterView) -> dict[frozenset[str], int]:
         for node_id, age_ms in server.status.unanswered_ms.items():
             link = frozenset((server.node_id, node_id))
             links[link] = max(age_ms, links.get(link, 0))
-    return links
+    ailing = {one.node_id for one in view.servers if one.status and one.status.symptom}
+    return {link: age_ms for link, age_ms in links.items() if age_ms >= SYMPTOM_MS or not link & ailing}
 
 
 class Partition:
@@ -63,7 +68,9 @@ class Partition:
             if one in self.servers
         ]
         starving = [one.node_id for _, one in masters if one.status is not None and self._lacks_witness(one)]
-        stuck = [shard for shard, one in masters if self.age_ms >= FAILED_MS and self._is_stuck(shard, one)]
+        is_reported = self.lost == self.unreachable and self._explains_all(self.lost)
+        is_due = self.age_ms >= (LOST_MS if is_reported else FAILED_MS)
+        stuck = [shard for shard, one in masters if is_due and self._is_stuck(shard, one)]
         for side in sorted(filter(self._explains_all, self._sides()), key=self._cost):
             if any(one not in side for one in starving):
                 return side

@@ -13,7 +13,7 @@ from typing import Final
 from redoubt_operator.model.actions import NameWitnesses, RecordEvent
 from redoubt_operator.model.observation import Phase
 from redoubt_operator.model.tie_breaker import Entry, Record, State, format_record, read_record
-from redoubt_operator.plan.core.draft import SOON_S, UNHURRIED_S, Draft, target
+from redoubt_operator.plan.core.draft import SOON_S, UNHURRIED_S, WAITING_S, Draft, target
 from redoubt_operator.plan.core.messages import named
 from redoubt_operator.plan.core.view import ClusterView, Server, ServerState
 from redoubt_operator.plan.failover.candidates import zone_of
@@ -96,6 +96,11 @@ def _next_record(spec: ClusterSpec, view: ClusterView, stored: Record, draft: Dr
     fencing = [one for one in record.entries if one.state is State.FENCING]
     if partition.links:
         draft.requeue(WATCHING_S if partition.age_ms <= ELECTED_MS else UNHURRIED_S)
+    elif any(
+        one.status and one.status.unanswered_ms.keys() & partition.servers.keys()
+        for one in partition.servers.values()
+    ):
+        draft.requeue(WAITING_S)  # No member reports when a slow link has become a broken one.
     if fencing and not partition.unreachable:
         draft.requeue(SOON_S)
     if side := partition.losing_side():
