@@ -22,6 +22,7 @@ from tests.effort import effort
 
 pytestmark = pytest.mark.cluster
 
+EVICTION_S = 350  # On real nodes, the Pods of a lost node stay for this long.
 VOLUME = {"size": "1Gi", "reclaim": "Delete"}
 
 
@@ -142,7 +143,7 @@ def test_a_lost_node_takes_no_shard_with_it(serving: Deployment, needs: Callable
         serving.platform.faults.lose_node(node)
         with writer:
             wait_for_writes(serving, writer)
-        serving.wait_synced()
+        serving.wait_synced(EVICTION_S + TIMEOUT_S)
         assert lost(serving, canaries) == 0
     finally:
         serving.platform.faults.restore_node(node)
