@@ -40,7 +40,6 @@ from redoubt_operator.kube.client import Kube, connect
 from redoubt_operator.kube.errors import ApiError
 from redoubt_operator.kube.resources import CLUSTERS, NODES
 from redoubt_operator.model.names import Key
-from redoubt_operator.observe.heartbeats import Heartbeats
 from redoubt_operator.observe.observer import Observer
 from redoubt_operator.observe.promotion import wait_for_promotion
 from redoubt_operator.observe.scrapes import Monitor
@@ -231,13 +230,11 @@ class Leadership:
         """Run until `stop` is set. The Lease is released before any component stops."""
         stopped = asyncio.Event()
         ready = asyncio.Event()
-        heartbeats = Heartbeats(self._pool, self._reconciler.masters, self._notified)
         # Create these tasks before kopf starts, or kopf would cancel them on exit.
         self._queue.start()
         tasks = [
             asyncio.create_task(self._election.keep(_exit_on_lost_lease), name="lease"),
             asyncio.create_task(self._monitor.run(), name="monitor"),
-            asyncio.create_task(heartbeats.run(), name="heartbeats"),
             asyncio.create_task(self._console_state.run(self._monitor.pod_samples), name="console"),
             asyncio.create_task(self._secret_watch.run(), name="secrets"),
             asyncio.create_task(self._resync(), name="resync"),

@@ -163,10 +163,6 @@ class Reconciler:
         shard = cluster.shards.get(pod_uid)
         return tuple(uid for uid, one in cluster.shards.items() if one == shard and uid != pod_uid)
 
-    def masters(self) -> list[str]:
-        """Return the Pod uids of the last known masters of all clusters."""
-        return [uid for cluster in self._clusters.values() for uid in cluster.outages.master_ids()]
-
     def clusters_on_node(self, node: str) -> list[Key]:
         """Return the clusters that have a Pod on a node."""
         return [key for key, cluster in self._clusters.items() if node in cluster.nodes]
