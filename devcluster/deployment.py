@@ -391,6 +391,15 @@ class Deployment:
         except TimeoutError as error:
             raise TimeoutError(f"{error}\nlast seen: {self.resource().get('status')}") from None
 
+    def wait_armed(self, timeout_s: float = TIMEOUT_S) -> None:
+        """Wait until the tie-breaker covers every member, which takes a moment after a change of members."""
+
+        def is_armed() -> bool:
+            states = [one["state"] for one in self.status("tieBreaker").get("members", ())]
+            return states == ["Armed"] * len(self.pods())
+
+        self.wait_until(is_armed, timeout_s, f"the tie-breaker of {self.name} is armed")
+
     def tls_applied(self) -> str:
         """Return the reason of TLSApplied, which is the `tls.mode` once all members have applied it."""
         conditions = self.resource()["status"].get("conditions", [])

@@ -23,6 +23,7 @@ def masters_on_one_node(deployments: Sequence[Deployment]) -> Iterator[None]:
     for one in deployments:
         place_masters(one, 1)
         one.wait_settled()
+        one.wait_armed()
     try:
         yield
     finally:

@@ -71,6 +71,7 @@ class Rounds:
         place_leader(Deployment(self._platform), is_hit=failure.hits_leader)
         self._for_each(lambda one: place_masters(one, hit[one]) if one in hit else None)
         self._for_each(settle)
+        self._for_each(Deployment.wait_armed)
         # One shard stands for all that keep their master, because the probes compete for the nodes' CPU.
         probes = {
             one: [Probe(one, row["shard"]) for row in one.status("shards")[: hit[one] + 1]] for one in hit

@@ -28,6 +28,7 @@ def master(serving: Deployment, needs: Callable[..., None]) -> Iterator[dict]:
     pod, platform = serving.master_of(0), serving.platform
     node = pod["spec"]["nodeName"]
     serving.wait_until(lambda: write(serving) == pod["status"]["podIP"], TIMEOUT_S, "the first write")
+    serving.wait_armed()
     yield pod
     platform.faults.nodes.heal(node)
     platform.faults.restore_node(node)
@@ -72,3 +73,28 @@ def test_a_master_without_the_api_server_stays_in_its_service_and_then_moves(
         serving.platform.kubectl(*annotate, "redoubt.dev/paused-")
     wait_for_another_master(serving, master)
     assert serving.condition("DataLost") == "False"
+
+
+def test_the_service_of_a_pair_follows_a_power_cut(
+    serving: Deployment, master: dict, needs: Callable[..., None]
+) -> None:
+    needs(Fault.SILENT_LOSS)
+    serving.platform.faults.lose_node(master["spec"]["nodeName"])
+    wait_for_another_master(serving, master)
+
+
+@pytest.mark.proof
+@pytest.mark.parametrize(
+    ("fault", "inject"),
+    [
+        (Fault.BAD_LINK, lambda nodes, node: nodes.cut_link(node, is_one_way=True)),
+        (Fault.BAD_DISK, lambda nodes, node: nodes.stall_disk(node)),
+    ],
+    ids=["one-way cut", "stalled disk"],
+)
+def test_the_service_of_a_pair_leaves_a_faulty_node(
+    serving: Deployment, master: dict, needs: Callable[..., None], fault: Fault, inject: Callable[..., None]
+) -> None:
+    needs(fault)
+    inject(serving.platform.faults.nodes, master["spec"]["nodeName"])
+    wait_for_another_master(serving, master)
