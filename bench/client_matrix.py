@@ -18,7 +18,7 @@ from typing import Final
 from bench.support.platforms import platform, read_options
 from bench.support.report import Report, where
 from campaigns.client_matrix.application import Outcome
-from campaigns.client_matrix.drivers import LANGUAGES
+from campaigns.client_matrix.drivers import LANGUAGES, VARIANTS
 from campaigns.client_matrix.events import EVENTS, Event
 from campaigns.client_matrix.matrix import ADDRESSES, Matrix, spec_of
 from campaigns.client_matrix.verdict import WAIT_S_MAX, fault
@@ -43,7 +43,10 @@ def main() -> int:
         if isinstance(kubernetes, Realnode):
             kubernetes.offer_volumes(VOLUMES)
         has_nodes = isinstance(kubernetes, NodeCluster)
-        matrix = Matrix(kubernetes, options.libraries, resources, has_timeouts=options.timeouts)
+        libraries = [*options.libraries]
+        if options.timeouts:
+            libraries += [one for name in options.libraries if (one := f"{name}+timeouts") in VARIANTS]
+        matrix = Matrix(kubernetes, libraries, resources)
         for name in options.clusters:
             topology, _, tls = name.partition("+")
             if tls and not isinstance(kubernetes, Realnode):
@@ -76,7 +79,7 @@ def _parser() -> argparse.ArgumentParser:
     )
     parser.add_argument("--without-volumes", action="store_true", help="keep the data in memory only")
     parser.add_argument(
-        "--timeouts", action="store_true", help="set the recommended timeouts for a lost node"
+        "--timeouts", action="store_true", help="add clients with the timeouts for a lost node"
     )
     for name, choices in (("events", EVENTS), ("clusters", CLUSTERS), ("libraries", LANGUAGES)):
         parser.add_argument(
@@ -103,7 +106,7 @@ def _report(report: Report, event: Event, outcomes: list[Outcome], took_s: float
     for topology, row in longest_s.items():
         report.say(f"  longest wait, {topology}: " + ", ".join(f"{name} {s:.2f}" for name, s in row.items()))
     for one in sorted(noticed, key=lambda one: str(one.cell)):
-        if (verdict := fault(event, one)) or not event.is_outage:
+        if (verdict := fault(event, one)) or one.is_stranded or not event.is_outage:
             errors = Counter(error[:ERROR_CHARACTERS_MAX] for error in one.errors)
             listed = "".join(f", {count} x {error}" for error, count in errors.most_common(3))
             report.say(f"  {verdict.upper() or 'library limit'}: {one.cell}: {one.longest_s:.2f} s{listed}")

@@ -118,14 +118,14 @@ def _dies_with(parent: int) -> Callable[[], None]:
     return prepare
 
 
-def _raise_priority() -> None:
+def raise_priority(process_id: int) -> None:
     """Give the control plane a larger CPU share than a container, as a node does. This needs root.
 
     Linux autogroups share CPU time by session. The control plane is one session, and so is each container.
     When two dozen containers start at once, nodes would otherwise miss their heartbeats.
     """
     with suppress(OSError):
-        Path("/proc/self/autogroup").write_text("-10", encoding="ascii")
+        Path(f"/proc/{process_id}/autogroup").write_text("-10", encoding="ascii")
 
 
 def main() -> int:
@@ -146,7 +146,7 @@ def main() -> int:
     write_kubeconfig(state, settings)
     settings.save(state)
     supervisor = Supervisor(state, settings)
-    _raise_priority()
+    raise_priority(os.getpid())
     try:
         # Block the signals and use sigtimedwait, so that no handler interrupts a start.
         signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGCHLD, signal.SIGTERM, signal.SIGINT])

@@ -7,7 +7,6 @@ A program reads one request per line, and runs the requests of different clients
     CLIENT close
 
 The program answers each request with `reply CLIENT MILLISECONDS [ERROR]`. Other lines are logs.
-If CLIENT_TIMEOUTS is set, the libraries that would wait for TCP get the timeouts of docs/how-to/connect.md.
 """
 
 from __future__ import annotations
@@ -33,6 +32,10 @@ LANGUAGES: Final = {
     "Lettuce": "java",
     "valkey-glide": "python",
 }
+# With default options, these libraries wait for TCP when a node is lost.
+WAITING_FOR_TCP: Final = ("ioredis", "node-redis", "Lettuce")
+# Each of them has a variant with the options that docs/how-to/connect.md recommends.
+VARIANTS: Final = LANGUAGES | {f"{one}+timeouts": LANGUAGES[one] for one in WAITING_FOR_TCP}
 PYTHON_PACKAGES: Final = ("redis==8.2.1", "valkey-glide==2.6.2")
 NODE_PACKAGES: Final = ("ioredis@6.2.0", "redis@6.4.0")
 JAVA_PROJECT: Final = """\

@@ -16,7 +16,7 @@ from typing import Any, Final
 
 from campaigns.client_matrix.application import PAUSES_S, Application, Cell, Outcome
 from campaigns.client_matrix.client_pod import client_pod
-from campaigns.client_matrix.drivers import LANGUAGES, Driver
+from campaigns.client_matrix.drivers import VARIANTS, Driver
 from campaigns.client_matrix.events import Event, settle
 from devcluster.deployment import THREE_SHARDS, Deployment, Platform
 from devcluster.nodes.cluster import NodeCluster
@@ -42,15 +42,7 @@ def spec_of(topology: str, *, has_tls: bool = False, addresses: str = "services"
 class Matrix:
     """The clusters and their clients. `resources` ends them."""
 
-    def __init__(
-        self,
-        platform: Platform,
-        libraries: Iterable[str],
-        resources: ExitStack,
-        *,
-        has_timeouts: bool = False,
-    ) -> None:
-        """With `has_timeouts`, the clients get the options that connect.md recommends for a lost node."""
+    def __init__(self, platform: Platform, libraries: Iterable[str], resources: ExitStack) -> None:
         self._platform = platform
         self._resources = resources
         self._directory = Path(resources.enter_context(tempfile.TemporaryDirectory()))
@@ -60,11 +52,9 @@ class Matrix:
         # With several nodes, this process already has Services and DNS, and is on no node that can fail.
         if isinstance(platform, Realnode) and not isinstance(platform, NodeCluster):
             prefix = resources.enter_context(client_pod(platform, self._directory))
-        if has_timeouts:
-            prefix += ["env", "CLIENT_TIMEOUTS=1"]
         self._drivers = {
             language: resources.enter_context(closing(Driver(language, prefix, self._directory / language)))
-            for language in {LANGUAGES[one] for one in self._libraries}
+            for language in {VARIANTS[one] for one in self._libraries}
         }
 
     def add_cluster(self, spec: Mapping[str, Any]) -> Deployment:
@@ -83,7 +73,7 @@ class Matrix:
         if blockers := deployment.blockers("NoStableAddress"):
             raise RuntimeError(f"{deployment.name} has no stable addresses: {blockers}")
         self.clusters[deployment] = [
-            Application(Cell(library, topology, has_tls, pace), self._drivers[LANGUAGES[library]], settings)
+            Application(Cell(library, topology, has_tls, pace), self._drivers[VARIANTS[library]], settings)
             for pace in PAUSES_S
             for library in self._libraries
         ]

@@ -2,6 +2,7 @@
 
 No client may be stranded. During maintenance, no write may take longer than `WAIT_S_MAX` or fail, except with
 an error in `LIBRARY_LIMITS`. docs/how-to/connect.md gives the cause and the remedy of each such error.
+The exception is a power cut, for which some libraries need the timeouts on that page.
 """
 
 from __future__ import annotations
@@ -11,7 +12,7 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from campaigns.client_matrix.application import Cell, Outcome
-from campaigns.client_matrix.drivers import Answer
+from campaigns.client_matrix.drivers import WAITING_FOR_TCP, Answer
 from campaigns.client_matrix.events import Event
 
 WAIT_S_MAX: Final = 2.0
@@ -32,7 +33,7 @@ class LibraryLimit:
     def applies_to(self, cell: Cell) -> bool:
         if self.pace not in ("", cell.pace):
             return False
-        return (self.library, self.topology) == (cell.library, cell.topology) and (
+        return (self.library, self.topology) == (cell.library.removesuffix("+timeouts"), cell.topology) and (
             cell.has_tls or not self.needs_tls
         )
 
@@ -62,6 +63,8 @@ LIBRARY_LIMITS: Final = (
 
 def fault(event: Event, outcome: Outcome) -> str:
     """Return "stranded", "error" or "slow", or an empty string if the outcome is acceptable."""
+    if event.needs_real_nodes and outcome.cell.library in WAITING_FOR_TCP:
+        return ""  # The variant with timeouts must recover.
     if outcome.is_stranded:
         return "stranded"
     if event.is_outage:

@@ -65,10 +65,11 @@ def _mount(node: Machine) -> None:
 def _containerd(node: Machine) -> list[str]:
     addresses = {"type": "host-local", "subnet": node.pod_range, "routes": [{"dst": "0.0.0.0/0"}]}
     bridge = {"type": "bridge", "bridge": "cni0", "isGateway": True, "hairpinMode": True, "ipam": addresses}
+    host_ports = {"type": "portmap", "capabilities": {"portMappings": True}}
     networks = node.directory / "cni"
     networks.mkdir(exist_ok=True)
     (networks / "pods.conflist").write_text(
-        json.dumps({"cniVersion": "0.4.0", "name": "pods", "plugins": [bridge]})
+        json.dumps({"cniVersion": "0.4.0", "name": "pods", "plugins": [bridge, host_ports]})
     )
     config = node.directory / "containerd.toml"
     config.write_text(f"""\

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Final
 
 ROOT: Final = Path("/sys/fs/cgroup")
+CPU_WEIGHT: Final = 8  # Relative to another session on the machine, which must not starve all Pods of a node.
 
 
 def create(name: str) -> None:
@@ -21,7 +22,9 @@ def create(name: str) -> None:
         (ROOT / "cgroup.subtree_control").write_text(
             " ".join(f"+{one}" for one in (ROOT / "cgroup.controllers").read_text().split())
         )
+        (ROOT / name / "cpu.weight").write_text(str(100 * CPU_WEIGHT))
         return
+    (ROOT / "cpu" / name / "cpu.shares").write_text(str(1024 * CPU_WEIGHT))
     for file in ("cpuset.cpus", "cpuset.mems"):  # A new cpuset is empty.
         (ROOT / "cpuset" / name / file).write_text((ROOT / "cpuset" / file).read_text())
 

@@ -17,6 +17,7 @@ from typing import Final
 
 from devcluster.prebuilt import REPOSITORY
 from devcluster.state import State
+from devcluster.supervisor import raise_priority
 
 WAIT_TIMEOUT_S: Final = 300
 START_TIME_FIELD: Final = 19  # In /proc/PID/stat, counted from the field after the command name.
@@ -48,6 +49,7 @@ class Daemon:
                 cwd=REPOSITORY,
                 start_new_session=True,
             )
+        raise_priority(process.pid)
         self._record.write_text(f"{process.pid} {_start_time(process.pid)}")
         threading.Thread(target=process.wait, daemon=True).start()  # Reaps the process.
 

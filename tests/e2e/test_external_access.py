@@ -19,6 +19,7 @@ import pytest
 from redis.cluster import RedisCluster
 
 from devcluster.deployment import TIMEOUT_S, Deployment, Platform
+from devcluster.nodes.cluster import NodeCluster
 from devcluster.realnode import Realnode
 from redoubt_operator.resource.expose import (
     GATEWAY_MISSING,
@@ -237,6 +238,8 @@ def test_an_application_in_another_network_survives_a_failover(
 ) -> None:
     if not isinstance(platform, Realnode):
         pytest.skip("a devcluster has no ports of nodes")
+    if isinstance(platform, NodeCluster):
+        pytest.skip("the outside client has a route only to a node on this machine's own address")
     deployment.apply(shards=3, replicasPerShard=1, resources=RESOURCES, expose={"type": "NodePort"})
     deployment.wait_ready()
     deployment.wait_synced()

@@ -55,7 +55,8 @@ public class JavaClients {
     static Client connect(String[] words) throws Exception {
         boolean isCluster = words[3].equals("Cluster");
         File ca = words.length > 6 ? new File(words[6]) : null;
-        return words[2].equals("Jedis") ? jedis(isCluster, words[4], words[5], ca) : lettuce(isCluster, words[4], words[5], ca);
+        if (words[2].equals("Jedis")) return jedis(isCluster, words[4], words[5], ca);
+        return lettuce(isCluster, words[4], words[5], ca, words[2].endsWith("+timeouts"));
     }
 
     static Client jedis(boolean isCluster, String host, String password, File ca) throws Exception {
@@ -68,11 +69,11 @@ public class JavaClients {
         return new Client(client::set, client::close);
     }
 
-    static Client lettuce(boolean isCluster, String host, String password, File ca) {
+    static Client lettuce(boolean isCluster, String host, String password, File ca, boolean hasTimeouts) {
         var uri = RedisURI.builder().withHost(host).withPassword(password.toCharArray()).withSsl(ca != null).build();
         var trust = ca == null ? SslOptions.create() : SslOptions.builder().trustManager(ca).build();
         var socket = SocketOptions.builder();
-        if (System.getenv("CLIENT_TIMEOUTS") != null) {
+        if (hasTimeouts) {
             var timeout = SocketOptions.TcpUserTimeoutOptions.builder().enable().tcpUserTimeout(Duration.ofSeconds(5));
             socket.tcpUserTimeout(timeout.build()).connectTimeout(Duration.ofSeconds(2));
         }

@@ -8,11 +8,11 @@ const port = 6379;
 const clients = new Map();
 // Both libraries report each lost connection as an event, and their manuals require a listener.
 const ignore = () => {};
-const hasTimeouts = Boolean(process.env.CLIENT_TIMEOUTS);
 
 function create(library, topology, host, password, caFile) {
+  const hasTimeouts = library.endsWith("+timeouts");
   const tls = caFile && { ca: fs.readFileSync(caFile) };
-  if (library === "ioredis") {
+  if (library.startsWith("ioredis")) {
     const timeouts = hasTimeouts && { socketTimeout: 5000, connectTimeout: 2000 };
     return topology === "Cluster"
       ? new Redis.Cluster([{ host, port }], { redisOptions: { password, tls, ...timeouts } })
@@ -28,7 +28,7 @@ function create(library, topology, host, password, caFile) {
 async function perform(id, verb, words) {
   if (verb === "open") {
     clients.set(id, create(...words).on("error", ignore));
-    if (words[0] === "node-redis") await clients.get(id).connect();
+    if (words[0].startsWith("node-redis")) await clients.get(id).connect();
   } else if (verb === "set") {
     await clients.get(id).set(...words);
   } else {
