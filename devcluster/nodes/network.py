@@ -6,6 +6,7 @@ packet filter injects the network faults.
 
 from __future__ import annotations
 
+from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
@@ -42,7 +43,9 @@ def create_hub() -> None:
 def connect(node: str, address: str, pod_range: str) -> None:
     """Give a node a new network stack, as a boot does."""
     if exists(node):
-        run(*inside(HUB), "ip", "link", "delete", node)
+        # If the last boot came from a mount namespace that has ended, the link went at the power cut.
+        with suppress(RuntimeError):
+            run(*inside(HUB), "ip", "link", "delete", node)
         remove(node)
     _create(node)
     gateway = f"{address.rpartition('.')[0]}.1"
