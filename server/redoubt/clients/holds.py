@@ -19,6 +19,7 @@ from typing import Final
 
 from redoubt.clients.client_info import client_line
 from redoubt.command_table.gates import GATE_HUNG_UP
+from redoubt.interfaces import LinkOwner
 from redoubt.state.clients import InputBacklog
 from redoubt.state.server import REPLIES_ON, ServerState, Session, Waiter
 from redoubt.state.wait_reasons import (
@@ -52,6 +53,14 @@ GRACE_MS: Final = 15_000
 # A client that only sends closes right behind its commands. One that stays this long is waiting for a reply.
 AWAITING_MS: Final = 100
 KILLED: Final = "its connection was killed or reset"
+
+
+class SessionOwner(LinkOwner):
+    """An owner of sessions that can wait."""
+
+    def run_input(self, ctx: Session, data: bytes) -> None:
+        """Run the commands in the parser and in `data`, which may be empty, until the session must wait."""
+        raise AssertionError
 
 
 # Holds.

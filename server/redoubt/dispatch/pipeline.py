@@ -23,7 +23,7 @@ from redoubt.clients import (
     user_limits,
     watches,
 )
-from redoubt.clients.holds import BOUNDED_INPUT_BYTES, TIGHT_OUTPUT_BYTES_MAX
+from redoubt.clients.holds import BOUNDED_INPUT_BYTES, TIGHT_OUTPUT_BYTES_MAX, SessionOwner
 from redoubt.clients.memory import set_share
 from redoubt.clients.replies import append_reply, count_error, passes_reply_mode, send_reply
 from redoubt.clients.transaction import reject_command
@@ -46,7 +46,7 @@ from redoubt.resp.replies import (
     is_integer,
 )
 from redoubt.resp.requests import DroppedRequest, RequestParser
-from redoubt.state.server import REPLIES_ON, ServerState, Session, SessionOwner
+from redoubt.state.server import REPLIES_ON, ServerState, Session
 from redoubt.state.wait_reasons import INDEXING, RESUMING, STOPPING, TURN, UNREAD_OUTPUT
 
 if TYPE_CHECKING:

@@ -469,14 +469,6 @@ class WatchState:
 # Callbacks that take a session. Higher layers implement them.
 
 
-class SessionOwner(LinkOwner):
-    """An owner of sessions that can wait."""
-
-    def run_input(self, ctx: Session, data: bytes) -> None:
-        """Run the commands in the parser and in `data`, which may be empty, until the session must wait."""
-        raise AssertionError
-
-
 @mypyc_attr(allow_interpreted_subclasses=True)
 class Waiter:
     """The continuation of a blocked command."""

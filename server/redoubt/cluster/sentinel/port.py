@@ -19,6 +19,7 @@ from __future__ import annotations
 from typing import Final
 
 from redoubt.clients import holds, pubsub
+from redoubt.clients.holds import SessionOwner
 from redoubt.clients.replies import send_reply
 from redoubt.cluster.model.nodes import ClusterNode
 from redoubt.cluster.model.topology import Topology
@@ -42,7 +43,7 @@ from redoubt.resp.replies import (
     Verbatim,
 )
 from redoubt.state.clients import CHANNEL, PATTERN
-from redoubt.state.server import PubSubTable, ServerState, Session, SessionOwner
+from redoubt.state.server import PubSubTable, ServerState, Session
 from redoubt.state.wait_reasons import UNREAD_OUTPUT
 
 # The dispatcher runs these commands, as on the data port.
