@@ -32,8 +32,8 @@ LANGUAGES: Final = {
     "Lettuce": "java",
     "valkey-glide": "python",
 }
-# With default options, these libraries wait for TCP when a node is lost.
-WAITING_FOR_TCP: Final = ("ioredis", "node-redis", "Lettuce")
+# With default options, these libraries wait for TCP for 30 s or more when a node is lost.
+WAITING_FOR_TCP: Final = ("ioredis", "node-redis", "go-redis", "Lettuce")
 # Each of them has a variant with the options that docs/how-to/connect.md recommends.
 VARIANTS: Final = LANGUAGES | {f"{one}+timeouts": LANGUAGES[one] for one in WAITING_FOR_TCP}
 PYTHON_PACKAGES: Final = ("redis==8.2.1", "valkey-glide==2.6.2")

@@ -4,6 +4,7 @@ import io.lettuce.core.RedisURI;
 import io.lettuce.core.SocketOptions;
 import io.lettuce.core.SslOptions;
 import io.lettuce.core.cluster.ClusterClientOptions;
+import io.lettuce.core.cluster.ClusterTopologyRefreshOptions;
 import java.io.BufferedReader;
 import java.io.File;
 import java.io.FileInputStream;
@@ -73,13 +74,16 @@ public class JavaClients {
         var uri = RedisURI.builder().withHost(host).withPassword(password.toCharArray()).withSsl(ca != null).build();
         var trust = ca == null ? SslOptions.create() : SslOptions.builder().trustManager(ca).build();
         var socket = SocketOptions.builder();
+        var cluster = ClusterClientOptions.builder();
         if (hasTimeouts) {
+            uri.setTimeout(Duration.ofSeconds(5));
+            cluster.topologyRefreshOptions(ClusterTopologyRefreshOptions.builder().enablePeriodicRefresh(Duration.ofSeconds(5)).build());
             var timeout = SocketOptions.TcpUserTimeoutOptions.builder().enable().tcpUserTimeout(Duration.ofSeconds(5));
             socket.tcpUserTimeout(timeout.build()).connectTimeout(Duration.ofSeconds(2));
         }
         if (isCluster) {
             var client = io.lettuce.core.cluster.RedisClusterClient.create(uri);
-            client.setOptions(ClusterClientOptions.builder().sslOptions(trust).socketOptions(socket.build()).build());
+            client.setOptions(cluster.sslOptions(trust).socketOptions(socket.build()).build());
             return new Client(client.connect().sync()::set, client::shutdown);
         }
         var client = io.lettuce.core.RedisClient.create(uri);

@@ -70,8 +70,12 @@ func connect(library, topology, address, password string, caFile []string) (any,
 	if library == "rueidis" { // rueidis detects the topology.
 		return rueidis.NewClient(rueidis.ClientOption{InitAddress: seeds, Password: password, TLSConfig: trust})
 	}
-	if topology == "Cluster" {
-		return redis.NewClusterClient(&redis.ClusterOptions{Addrs: seeds, Password: password, TLSConfig: trust}), nil
+	var dial time.Duration // 0 selects the default.
+	if strings.HasSuffix(library, "+timeouts") {
+		dial = time.Second
 	}
-	return redis.NewClient(&redis.Options{Addr: address, Password: password, TLSConfig: trust}), nil
+	if topology == "Cluster" {
+		return redis.NewClusterClient(&redis.ClusterOptions{Addrs: seeds, Password: password, TLSConfig: trust, DialTimeout: dial}), nil
+	}
+	return redis.NewClient(&redis.Options{Addr: address, Password: password, TLSConfig: trust, DialTimeout: dial}), nil
 }
