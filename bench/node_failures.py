@@ -29,8 +29,8 @@ POLL_INTERVAL_S: Final = 1.0  # Polling must leave the CPU to the nodes.
 
 def main() -> int:
     parser = argparse.ArgumentParser(description="Measure how soon writes return after a node fails.")
-    for name, choices in (("faults", FAILURES), ("layouts", LAYOUTS)):
-        parser.add_argument(f"--{name}", nargs="+", choices=choices, default=[*choices], help="Default: all.")
+    for name, choices in (("--faults", FAILURES), ("--layouts", LAYOUTS)):
+        parser.add_argument(name, nargs="+", choices=choices, default=[*choices], help="Default: all.")
     parser.add_argument("--keep", action="store_true", help="Keep the clusters for the next run.")
     options = parser.parse_args()
     nodes = real_platform(os.environ.get("REDOUBT_REALNODE", ""))

@@ -19,7 +19,7 @@ from typing import Final
 
 from campaigns.client_matrix.events import settle
 from campaigns.node_failures.failures import Failure
-from campaigns.node_failures.layouts import LAYOUTS, VICTIM, Layout, place_leader, place_masters
+from campaigns.node_failures.layouts import LAYOUTS, VICTIM, Layout, node_of, place_leader, place_masters
 from campaigns.node_failures.probe import Probe
 from devcluster.deployment import TIMEOUT_S, Deployment, Platform
 
@@ -68,6 +68,7 @@ class Rounds:
         }
         if not hit:
             return []
+        self._for_each(self._recreate_if_displaced)
         place_leader(Deployment(self._platform), is_hit=failure.hits_leader)
         self._for_each(lambda one: place_masters(one, hit[one]) if one in hit else None)
         self._for_each(settle)
@@ -117,6 +118,12 @@ class Rounds:
             deployment.ca_file = self._directory / f"{deployment.name}.crt"
             deployment.ca_file.write_bytes(deployment.read_secret(f"{deployment.name}-tls")["ca.crt"])
         settle(deployment)
+
+    def _recreate_if_displaced(self, deployment: Deployment) -> None:
+        """After a long fault, the operator has replaced the members of the failing node elsewhere."""
+        if sum(node_of(one) == VICTIM for one in deployment.pods()) < len(deployment.status("shards")):
+            deployment.delete()
+            self._create(deployment)
 
     def _for_each(self, step: Callable[[Deployment], object]) -> None:
         with ThreadPoolExecutor(len(self._clusters)) as pool:
