@@ -103,6 +103,8 @@ def source(module: str) -> str:
     assert place is not None and place.origin is not None, module
     # The source of a compiled module lies beside it.
     origin = Path(place.origin)
+    if origin.name == "__init__.py" and origin.with_name("__main__.py").exists():
+        origin = origin.with_name("__main__.py")  # `python -m` runs this file of a package.
     return origin.with_name(origin.name.partition(".")[0] + ".py").read_text()
 
 
