@@ -171,14 +171,19 @@ def test_a_copy_of_all_files_does_not_reach_the_original(start, shard):
 def test_an_address_that_no_pod_has_is_not_advertised_until_the_node_is_met(shard):
     master, replica = shard
     address = f"{HOST}:{master.port}@".encode()
+    master.ask("CONFIG", "SET", "cluster-announce-hostname", "original.svc")
+    until(lambda: b"original.svc" in replica.ask("CLUSTER", "NODES"), "the replica learns the hostname")
+    replica.ask("CLUSTER", "SAVECONFIG")
     master.pause()
     replica.kill()
     replica.start()
     assert address in replica.trust("a", "PODS", HOST).ask("CLUSTER", "NODES")
     assert address not in replica.trust("a", "PODS", "10.0.0.9").ask("CLUSTER", "NODES")
     assert str(master.port) not in repr(replica.ask("CLUSTER", "SLOTS")[0][2][:2])
+    assert b"original.svc" not in replica.ask("CLUSTER", "NODES")
     master.resume()
     replica.replicate(master)
+    until(lambda: b"original.svc" in replica.ask("CLUSTER", "NODES"), "the hostname returns")
 
 
 @pytest.mark.process

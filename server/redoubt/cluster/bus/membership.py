@@ -150,6 +150,7 @@ class Membership:
         for node in self.topology.sorted_nodes():
             if node is not self.topology.myself and node.is_known and node.ip and node.ip not in ips:
                 log.warning("No Pod of this cluster has the address of node %s (%s)", node.node_id, node.ip)
+                node.hostname = ""  # Redirects for TLS clients use it. The next heartbeat sets it again.
                 self._drop_address(node)
                 self.failures.suspect(node, now_ms)  # Gossip updates only the address of a suspected node.
 
