@@ -1,4 +1,7 @@
-"""The actions on the Secrets of a cluster's CA and certificate. The rules in `actions.py` apply."""
+"""The actions on the Secrets of a cluster's CA and certificate.
+
+The rules for all actions, in `actions.py`, apply to these too.
+"""
 
 from dataclasses import dataclass
 

@@ -1,4 +1,7 @@
-"""`spec.failover`: what the operator may do when the servers have no majority."""
+"""`spec.failover`: what the operator may do when the servers have no majority.
+
+Decision 0055 explains the tie-breaker, and why it cannot produce two masters.
+"""
 
 from dataclasses import dataclass, field
 

@@ -128,8 +128,15 @@ class Cluster(ClusterRouter):
             self.claims,
             self.manual_failover,
         )
-        context = MigrationContext(
-            state,
+        self.migrations = Migrations(self._migration_context(sweeper))
+        self.health = SickMaster(self.manual_failover, self.migrations)
+        self._routed = (-1, False, False)
+        self._seen_changes = 0
+        self._was_synced = False
+
+    def _migration_context(self, sweeper: SlotSweeper) -> MigrationContext:
+        return MigrationContext(
+            self.state,
             self.topology,
             self.bus,
             self.file,
@@ -142,11 +149,6 @@ class Cluster(ClusterRouter):
             sweeper,
             self.settle,
         )
-        self.migrations = Migrations(context)
-        self.health = SickMaster(self.manual_failover, self.migrations)
-        self._routed = (-1, False, False)
-        self._seen_changes = 0
-        self._was_synced = False
 
     @property
     def is_loading(self) -> bool:

@@ -56,11 +56,7 @@ def status_schema() -> Schema:
             "autoscaling": _autoscaling_schema(),
             "cache": _cache_schema(),
             "sites": sites_status_schema(),
-            "tieBreaker": {
-                "type": "object",
-                "description": "Failure domain and lease state of each member.",
-                "x-kubernetes-preserve-unknown-fields": True,
-            },
+            "tieBreaker": _tie_breaker_schema(),
             "externalAddress": text(
                 "`HOST:PORT` seed address for external clients. Present only with `spec.expose`."
             ),
@@ -104,6 +100,14 @@ def status_schema() -> Schema:
             "lastDataLossOverride": _last_override_schema(),
         }
     )
+
+
+def _tie_breaker_schema() -> Schema:
+    return {
+        "type": "object",
+        "description": "Failure domain and lease state of each member.",
+        "x-kubernetes-preserve-unknown-fields": True,
+    }
 
 
 def _remark_schemas() -> Schema:

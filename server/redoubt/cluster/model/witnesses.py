@@ -1,4 +1,7 @@
-"""A node's part of the tie-breaker record, as REDOUBT WITNESSES sets it and nodes.conf stores it."""
+"""A node's part of the tie-breaker record.
+
+The operator sets it with REDOUBT WITNESSES, and nodes.conf keeps it across restarts. See decision 0055.
+"""
 
 from __future__ import annotations
 
