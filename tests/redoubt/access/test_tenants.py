@@ -28,7 +28,8 @@ client|import-source client|info client|no-touch client|reply client|setinfo cli
 client|trackinginfo cluster|info cluster|keyslot cluster|links cluster|myid cluster|myshardid cluster|nodes
 cluster|shards cluster|slots command command|count command|docs command|getkeys command|getkeysandflags
 command|info command|list discard echo exec hello lolwut multi ping punsubscribe quit readonly readwrite
-redoubt|nowait redoubt|reserve reset script|debug select sunsubscribe time unsubscribe unwatch wait waitaof
+redoubt|challenge redoubt|nowait redoubt|reserve reset script|debug select sunsubscribe time unsubscribe
+unwatch wait waitaof
 """
 # These commands reveal names, statistics or scripts of other teams, or use a cache that all teams share.
 # The manual must list each of them.
