@@ -110,7 +110,8 @@ def test_every_value_function_and_index_survives_a_sync_a_switchover_and_a_failb
         write(primary, f"{name}:")
         wait_equal(primary, standby)
     assert [status(one)["site_full_syncs"] for one in sites] == ["0", "1"], eu.log() + us.log()
-    assert b"user=site" in ask(eu, "CLIENT", "LIST", "TYPE", "replica")
+    # On a busy machine, DEBUG DIGEST can block the primary until the standby drops the link and reconnects.
+    until(lambda: b"user=site" in ask(eu, "CLIENT", "LIST", "TYPE", "replica"), "the link of user site")
 
 
 def port_of(server: ServerProcess, name: str) -> int:
