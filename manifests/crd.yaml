@@ -1329,16 +1329,16 @@ spec:
                             maxItems: 0
                             minProperties: 1
                             maxProperties: 0
-                            description: CPU cores, such as `0.5` or `500m`.
+                            description: See `resources`.
                           memory:
                             x-kubernetes-int-or-string: true
-                            description: Memory, such as `512Mi`.
+                            description: See `resources`.
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                               message: must be a number. Write 1Gi or 1G instead of 1GB
                           ephemeral-storage:
                             x-kubernetes-int-or-string: true
-                            description: Local ephemeral storage, such as `1Gi`.
+                            description: See `resources`.
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                               message: must be a number. Write 1Gi or 1G instead of 1GB
@@ -1363,7 +1363,7 @@ spec:
                           CPU:
                             x-kubernetes-int-or-string: true
                             description: Misspelled name.
-                        description: CPU and memory requests.
+                        description: See `resources`.
                       limits:
                         type: object
                         maxProperties: 10
@@ -1376,16 +1376,16 @@ spec:
                             maxItems: 0
                             minProperties: 1
                             maxProperties: 0
-                            description: CPU cores, such as `0.5` or `500m`.
+                            description: See `resources`.
                           memory:
                             x-kubernetes-int-or-string: true
-                            description: Memory, such as `512Mi`.
+                            description: See `resources`.
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                               message: must be a number. Write 1Gi or 1G instead of 1GB
                           ephemeral-storage:
                             x-kubernetes-int-or-string: true
-                            description: Local ephemeral storage, such as `1Gi`.
+                            description: See `resources`.
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                               message: must be a number. Write 1Gi or 1G instead of 1GB
@@ -1410,8 +1410,7 @@ spec:
                           CPU:
                             x-kubernetes-int-or-string: true
                             description: Misspelled name.
-                        description: CPU and memory limits. A server's `maxmemory` derives from its memory
-                          limit.
+                        description: See `resources`.
                     description: Requests and limits that override `spec.resources` or the defaults of
                       a job Pod.
                 description: Settings that the operator merges into every member's Pod. Changes cause
@@ -1431,7 +1430,7 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: Must differ from the operator's values.
+                          description: See `podTemplate`.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^(server|backup)$'')'
                             message: the name is reserved for the main container, so choose another name
@@ -1440,7 +1439,7 @@ spec:
                         ports:
                           type: array
                           maxItems: 20
-                          description: Ports of the container.
+                          description: See `podTemplate`.
                           items:
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
@@ -1452,8 +1451,7 @@ spec:
                                 - rule: '!(self in [6379, 6380, 9121, 16379, 26379])'
                                   message: Redoubt listens on ports 6379, 6380, 9121, 16379, 26379, so
                                     choose another port
-                    description: Containers to run as native sidecars, which start before and stop after
-                      the main container.
+                    description: See `podTemplate`.
                   initContainers:
                     type: array
                     maxItems: 10
@@ -1466,7 +1464,7 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: Must differ from the operator's values.
+                          description: See `podTemplate`.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^(server|backup)$'')'
                             message: the name is reserved for the main container, so choose another name
@@ -1475,7 +1473,7 @@ spec:
                         ports:
                           type: array
                           maxItems: 20
-                          description: Ports of the container.
+                          description: See `podTemplate`.
                           items:
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
@@ -1487,7 +1485,7 @@ spec:
                                 - rule: '!(self in [6379, 6380, 9121, 16379, 26379])'
                                   message: Redoubt listens on ports 6379, 6380, 9121, 16379, 26379, so
                                     choose another port
-                    description: Init containers, which run in order before the sidecars.
+                    description: See `podTemplate`.
                   volumes:
                     type: array
                     maxItems: 30
@@ -1500,14 +1498,14 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: Must differ from the operator's values.
+                          description: See `podTemplate`.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^(data|config|auth|tmp|key|backups|store(-token)?|source(-ca|-tls)?|redoubt-.*)$'')'
                             message: the name is reserved for a volume of the operator, so choose another
                               name
                             messageExpression: self + ' is reserved for a volume of the operator, so choose
                               another name'
-                    description: Additional Pod volumes.
+                    description: See `podTemplate`.
                   volumeMounts:
                     type: array
                     maxItems: 30
@@ -1520,14 +1518,14 @@ spec:
                         mountPath:
                           type: string
                           maxLength: 253
-                          description: Must differ from the operator's values.
+                          description: See `podTemplate`.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^/*((etc|run|tmp)?/*|(data|backups)(/.*)?|(etc|run)/+redoubt.*)$'')'
                             message: the mountPath would hide files that Redoubt needs, so choose another
                               path
                             messageExpression: self + ' would hide files that Redoubt needs, so choose
                               another path'
-                    description: Additional volume mounts of the main container.
+                    description: See `podTemplate`.
                   env:
                     type: array
                     maxItems: 100
@@ -1540,27 +1538,27 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: Must differ from the operator's values.
+                          description: See `podTemplate`.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^POD_IP$'')'
                             message: the name is set by the operator, so remove the variable
                             messageExpression: self + ' is set by the operator, so remove the variable'
-                    description: Additional environment variables of the main container.
+                    description: See `podTemplate`.
                   securityContext:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
-                    description: Fields that override the Pod's default security context.
+                    description: See `podTemplate`.
                   containerSecurityContext:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
-                    description: Fields that override the main container's default security context.
+                    description: See `podTemplate`.
                   labels:
                     type: object
                     maxProperties: 100
                     additionalProperties:
                       type: string
                       maxLength: 1000
-                    description: Additional Pod labels. The prefix `redoubt.dev/` is reserved.
+                    description: See `podTemplate`.
                     x-kubernetes-validations:
                     - rule: self.all(key, !key.startsWith('redoubt.dev/') && !(key in ['app.kubernetes.io/name',
                         'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by']))
@@ -1572,7 +1570,7 @@ spec:
                     additionalProperties:
                       type: string
                       maxLength: 1000
-                    description: Additional Pod annotations. The prefix `redoubt.dev/` is reserved.
+                    description: See `podTemplate`.
                     x-kubernetes-validations:
                     - rule: self.all(key, !key.startsWith('redoubt.dev/') && !(key in ['app.kubernetes.io/name',
                         'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by']))
@@ -1584,76 +1582,70 @@ spec:
                     additionalProperties:
                       type: string
                       maxLength: 1000
-                    description: Node labels that a node must have to run the Pods.
+                    description: See `podTemplate`.
                   tolerations:
                     type: array
                     maxItems: 50
                     items:
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
-                    description: Tolerations of the Pods.
+                    description: See `podTemplate`.
                   affinity:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
-                    description: Affinity rules of the Pods. A `podAntiAffinity` replaces the anti-affinity
-                      that `placement` generates.
+                    description: See `podTemplate`.
                   topologySpreadConstraints:
                     type: array
                     maxItems: 20
                     items:
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
-                    description: Topology spread constraints to add to the constraints that `placement`
-                      generates.
+                    description: See `podTemplate`.
                   imagePullSecrets:
                     type: array
                     maxItems: 20
                     items:
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
-                    description: References to Secrets for pulling images.
+                    description: See `podTemplate`.
                   imagePullPolicy:
                     type: string
                     enum:
                     - Always
                     - IfNotPresent
                     - Never
-                    description: Image pull policy of the main container.
+                    description: See `podTemplate`.
                   priorityClassName:
                     type: string
                     pattern: ^([a-z0-9][-.a-z0-9]*)?$
                     maxLength: 253
-                    description: Name of the Pods' PriorityClass.
+                    description: See `podTemplate`.
                   serviceAccountName:
                     type: string
                     pattern: ^([a-z0-9][-.a-z0-9]*)?$
                     maxLength: 253
-                    description: Name of the Pods' ServiceAccount. The ServiceAccount token is not mounted.
+                    description: See `podTemplate`.
                   schedulerName:
                     type: string
                     maxLength: 253
-                    description: Name of the scheduler for the Pods.
+                    description: See `podTemplate`.
                   runtimeClassName:
                     type: string
                     pattern: ^([a-z0-9][-.a-z0-9]*)?$
                     maxLength: 253
-                    description: Name of the Pods' RuntimeClass.
+                    description: See `podTemplate`.
                   user:
                     type: string
                     enum:
                     - Image
                     - Platform
-                    description: Source of the user and group IDs. `Image` runs as UID and GID 10001.
-                      `Platform` leaves the IDs to an admission controller, such as OpenShift's restricted-v2
-                      SCC. Defaults to `Image`.
+                    description: See `podTemplate`.
                   terminationGracePeriodSeconds:
                     type: integer
                     format: int32
                     minimum: 5
                     maximum: 3600
-                    description: Seconds allowed after SIGTERM, in which a member switches over and saves
-                      its final snapshot. Defaults to `30` or more for members, by their size, and `10`
-                      for job Pods.
+                    description: See `podTemplate`.
                   resources:
                     type: object
                     properties:
@@ -1669,20 +1661,20 @@ spec:
                             maxItems: 0
                             minProperties: 1
                             maxProperties: 0
-                            description: CPU cores, such as `0.5` or `500m`.
+                            description: See `podTemplate`.
                           memory:
                             x-kubernetes-int-or-string: true
-                            description: Memory, such as `512Mi`.
+                            description: See `podTemplate`.
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                               message: must be a number. Write 1Gi or 1G instead of 1GB
                           ephemeral-storage:
                             x-kubernetes-int-or-string: true
-                            description: Local ephemeral storage, such as `1Gi`.
+                            description: See `podTemplate`.
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                               message: must be a number. Write 1Gi or 1G instead of 1GB
-                        description: CPU and memory requests.
+                        description: See `podTemplate`.
                       limits:
                         type: object
                         maxProperties: 10
@@ -1695,23 +1687,21 @@ spec:
                             maxItems: 0
                             minProperties: 1
                             maxProperties: 0
-                            description: CPU cores, such as `0.5` or `500m`.
+                            description: See `podTemplate`.
                           memory:
                             x-kubernetes-int-or-string: true
-                            description: Memory, such as `512Mi`.
+                            description: See `podTemplate`.
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                               message: must be a number. Write 1Gi or 1G instead of 1GB
                           ephemeral-storage:
                             x-kubernetes-int-or-string: true
-                            description: Local ephemeral storage, such as `1Gi`.
+                            description: See `podTemplate`.
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                               message: must be a number. Write 1Gi or 1G instead of 1GB
-                        description: CPU and memory limits. A server's `maxmemory` derives from its memory
-                          limit.
-                    description: Requests and limits that override `spec.resources` or the defaults of
-                      a job Pod.
+                        description: See `podTemplate`.
+                    description: See `podTemplate`.
                 description: Settings for backup, archive, restore and migration Pods. These Pods inherit
                   the metadata, node selector, tolerations, priority class, ServiceAccount and security
                   contexts of `podTemplate`.
@@ -1899,9 +1889,7 @@ spec:
                                 type: string
                                 pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
-                                description: Name of a Secret with `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`
-                                  and, optionally, `AWS_SESSION_TOKEN`. Only backup, archive and restore
-                                  Pods receive the credentials. Set one of this field, `role` and `workloadIdentity`.
+                                description: See `archive.store`.
                               role:
                                 type: object
                                 properties:
@@ -1909,24 +1897,21 @@ spec:
                                     type: string
                                     minLength: 1
                                     maxLength: 500
-                                    description: ARN of the IAM role, such as `arn:aws:iam::123456789012:role/backups`.
+                                    description: See `archive.store`.
                                   serviceAccountName:
                                     type: string
                                     pattern: ^[a-z0-9][-.a-z0-9]*$
                                     maxLength: 253
-                                    description: Name of the ServiceAccount whose token may assume the
-                                      role.
+                                    description: See `archive.store`.
                                   tokenEndpoint:
                                     type: string
                                     minLength: 1
                                     maxLength: 500
-                                    description: URL of the STS endpoint, as `https://HOST[:PORT]`. If
-                                      unset, AWS STS is used.
+                                    description: See `archive.store`.
                                 required:
                                 - arn
                                 - serviceAccountName
-                                description: IAM role to assume with a ServiceAccount token (web identity),
-                                  instead of static credentials.
+                                description: See `archive.store`.
                               workloadIdentity:
                                 type: object
                                 properties:
@@ -1934,38 +1919,33 @@ spec:
                                     type: string
                                     pattern: ^[a-z0-9][-.a-z0-9]*$
                                     maxLength: 253
-                                    description: Name of the ServiceAccount that is bound to the cloud
-                                      identity.
+                                    description: See `archive.store`.
                                 required:
                                 - serviceAccountName
-                                description: Authenticates with EKS Pod Identity or IRSA instead of a
-                                  Secret.
+                                description: See `archive.store`.
                               prefix:
                                 type: string
                                 minLength: 1
                                 maxLength: 500
-                                description: Key prefix (directory) for all objects.
+                                description: See `archive.store`.
                               endpoint:
                                 type: string
                                 minLength: 1
                                 maxLength: 500
-                                description: URL of a custom endpoint, as `http(s)://HOST[:PORT]`. If
-                                  unset, Amazon S3 is used.
+                                description: See `archive.store`.
                               region:
                                 type: string
                                 minLength: 1
                                 maxLength: 100
-                                description: Region of the bucket. Defaults to `us-east-1`.
+                                description: See `archive.store`.
                               virtualHosted:
                                 type: boolean
-                                description: Uses virtual-hosted-style URLs with `endpoint`, which put
-                                  the bucket name in the hostname. Defaults to `false`.
+                                description: See `archive.store`.
                               caSecretName:
                                 type: string
                                 pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
-                                description: Secret whose `ca.crt` verifies the endpoint. Defaults to
-                                  the system CAs.
+                                description: See `archive.store`.
                               authoritiesSecretName:
                                 type: string
                                 pattern: ^[a-z0-9][-.a-z0-9]*$
@@ -1977,7 +1957,7 @@ spec:
                             - rule: '!has(self.caSecretName) || !has(self.authoritiesSecretName)'
                               message: authoritiesSecretName is the deprecated name of caSecretName, so
                                 set only caSecretName
-                            description: Amazon S3 or S3-compatible bucket.
+                            description: See `archive.store`.
                           gcs:
                             type: object
                             properties:
@@ -1990,9 +1970,7 @@ spec:
                                 type: string
                                 pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
-                                description: Name of a Secret whose `GOOGLE_SERVICE_ACCOUNT_KEY` entry
-                                  holds a service account key in JSON format. Only backup, archive and
-                                  restore Pods receive the credentials.
+                                description: See `archive.store`.
                               workloadIdentity:
                                 type: object
                                 properties:
@@ -2000,29 +1978,25 @@ spec:
                                     type: string
                                     pattern: ^[a-z0-9][-.a-z0-9]*$
                                     maxLength: 253
-                                    description: Name of the ServiceAccount that is bound to the cloud
-                                      identity.
+                                    description: See `archive.store`.
                                 required:
                                 - serviceAccountName
-                                description: Authenticates with Workload Identity Federation for GKE instead
-                                  of a Secret.
+                                description: See `archive.store`.
                               prefix:
                                 type: string
                                 minLength: 1
                                 maxLength: 500
-                                description: Key prefix (directory) for all objects.
+                                description: See `archive.store`.
                               endpoint:
                                 type: string
                                 minLength: 1
                                 maxLength: 500
-                                description: URL of a custom endpoint, as `http(s)://HOST[:PORT]`. If
-                                  unset, Google Cloud Storage is used.
+                                description: See `archive.store`.
                               caSecretName:
                                 type: string
                                 pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
-                                description: Secret whose `ca.crt` verifies the endpoint. Defaults to
-                                  the system CAs.
+                                description: See `archive.store`.
                               authoritiesSecretName:
                                 type: string
                                 pattern: ^[a-z0-9][-.a-z0-9]*$
@@ -2034,7 +2008,7 @@ spec:
                             - rule: '!has(self.caSecretName) || !has(self.authoritiesSecretName)'
                               message: authoritiesSecretName is the deprecated name of caSecretName, so
                                 set only caSecretName
-                            description: Google Cloud Storage bucket.
+                            description: See `archive.store`.
                           azure:
                             type: object
                             properties:
@@ -2042,14 +2016,12 @@ spec:
                                 type: string
                                 minLength: 1
                                 maxLength: 255
-                                description: Name of the container.
+                                description: See `archive.store`.
                               credentialsSecretName:
                                 type: string
                                 pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
-                                description: Name of a Secret with `AZURE_STORAGE_ACCOUNT_NAME`, and either
-                                  `AZURE_STORAGE_ACCOUNT_KEY` or `AZURE_STORAGE_SAS_TOKEN`. Only backup,
-                                  archive and restore Pods receive the credentials.
+                                description: See `archive.store`.
                               workloadIdentity:
                                 type: object
                                 properties:
@@ -2057,35 +2029,31 @@ spec:
                                     type: string
                                     pattern: ^[a-z0-9][-.a-z0-9]*$
                                     maxLength: 253
-                                    description: Name of the ServiceAccount that is bound to the cloud
-                                      identity.
+                                    description: See `archive.store`.
                                   storageAccount:
                                     type: string
                                     minLength: 1
                                     maxLength: 63
-                                    description: Name of the storage account.
+                                    description: See `archive.store`.
                                 required:
                                 - serviceAccountName
                                 - storageAccount
-                                description: Authenticates with Microsoft Entra Workload ID instead of
-                                  a Secret.
+                                description: See `archive.store`.
                               prefix:
                                 type: string
                                 minLength: 1
                                 maxLength: 500
-                                description: Key prefix (directory) for all objects.
+                                description: See `archive.store`.
                               endpoint:
                                 type: string
                                 minLength: 1
                                 maxLength: 500
-                                description: URL of a custom endpoint, as `http(s)://HOST[:PORT]`. If
-                                  unset, `<account>.blob.core.windows.net` is used.
+                                description: See `archive.store`.
                               caSecretName:
                                 type: string
                                 pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
-                                description: Secret whose `ca.crt` verifies the endpoint. Defaults to
-                                  the system CAs.
+                                description: See `archive.store`.
                               authoritiesSecretName:
                                 type: string
                                 pattern: ^[a-z0-9][-.a-z0-9]*$
@@ -2097,13 +2065,12 @@ spec:
                             - rule: '!has(self.caSecretName) || !has(self.authoritiesSecretName)'
                               message: authoritiesSecretName is the deprecated name of caSecretName, so
                                 set only caSecretName
-                            description: Azure Blob Storage container.
+                            description: See `archive.store`.
                           claimName:
                             type: string
                             pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
-                            description: Name of a PersistentVolumeClaim to use instead of an object store.
-                              Backup, archive and restore Pods mount the volume.
+                            description: See `archive.store`.
                         description: Object store or volume to restore from.
                         x-kubernetes-validations:
                         - rule: '[has(self.s3), has(self.gcs), has(self.azure), has(self.claimName)].filter(one,
@@ -4731,16 +4698,16 @@ spec:
                             maxItems: 0
                             minProperties: 1
                             maxProperties: 0
-                            description: CPU cores, such as `0.5` or `500m`.
+                            description: See `resources`.
                           memory:
                             x-kubernetes-int-or-string: true
-                            description: Memory, such as `512Mi`.
+                            description: See `resources`.
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                               message: must be a number. Write 1Gi or 1G instead of 1GB
                           ephemeral-storage:
                             x-kubernetes-int-or-string: true
-                            description: Local ephemeral storage, such as `1Gi`.
+                            description: See `resources`.
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                               message: must be a number. Write 1Gi or 1G instead of 1GB
@@ -4765,7 +4732,7 @@ spec:
                           CPU:
                             x-kubernetes-int-or-string: true
                             description: Misspelled name.
-                        description: CPU and memory requests.
+                        description: See `resources`.
                       limits:
                         type: object
                         maxProperties: 10
@@ -4778,16 +4745,16 @@ spec:
                             maxItems: 0
                             minProperties: 1
                             maxProperties: 0
-                            description: CPU cores, such as `0.5` or `500m`.
+                            description: See `resources`.
                           memory:
                             x-kubernetes-int-or-string: true
-                            description: Memory, such as `512Mi`.
+                            description: See `resources`.
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                               message: must be a number. Write 1Gi or 1G instead of 1GB
                           ephemeral-storage:
                             x-kubernetes-int-or-string: true
-                            description: Local ephemeral storage, such as `1Gi`.
+                            description: See `resources`.
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                               message: must be a number. Write 1Gi or 1G instead of 1GB
@@ -4812,8 +4779,7 @@ spec:
                           CPU:
                             x-kubernetes-int-or-string: true
                             description: Misspelled name.
-                        description: CPU and memory limits. A server's `maxmemory` derives from its memory
-                          limit.
+                        description: See `resources`.
                     description: Requests and limits that override `spec.resources` or the defaults of
                       a job Pod.
                 description: Settings that the operator merges into every member's Pod. Changes cause
@@ -4833,7 +4799,7 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: Must differ from the operator's values.
+                          description: See `podTemplate`.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^(server|backup)$'')'
                             message: the name is reserved for the main container, so choose another name
@@ -4842,7 +4808,7 @@ spec:
                         ports:
                           type: array
                           maxItems: 20
-                          description: Ports of the container.
+                          description: See `podTemplate`.
                           items:
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
@@ -4854,8 +4820,7 @@ spec:
                                 - rule: '!(self in [6379, 6380, 9121, 16379, 26379])'
                                   message: Redoubt listens on ports 6379, 6380, 9121, 16379, 26379, so
                                     choose another port
-                    description: Containers to run as native sidecars, which start before and stop after
-                      the main container.
+                    description: See `podTemplate`.
                   initContainers:
                     type: array
                     maxItems: 10
@@ -4868,7 +4833,7 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: Must differ from the operator's values.
+                          description: See `podTemplate`.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^(server|backup)$'')'
                             message: the name is reserved for the main container, so choose another name
@@ -4877,7 +4842,7 @@ spec:
                         ports:
                           type: array
                           maxItems: 20
-                          description: Ports of the container.
+                          description: See `podTemplate`.
                           items:
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
@@ -4889,7 +4854,7 @@ spec:
                                 - rule: '!(self in [6379, 6380, 9121, 16379, 26379])'
                                   message: Redoubt listens on ports 6379, 6380, 9121, 16379, 26379, so
                                     choose another port
-                    description: Init containers, which run in order before the sidecars.
+                    description: See `podTemplate`.
                   volumes:
                     type: array
                     maxItems: 30
@@ -4902,14 +4867,14 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: Must differ from the operator's values.
+                          description: See `podTemplate`.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^(data|config|auth|tmp|key|backups|store(-token)?|source(-ca|-tls)?|redoubt-.*)$'')'
                             message: the name is reserved for a volume of the operator, so choose another
                               name
                             messageExpression: self + ' is reserved for a volume of the operator, so choose
                               another name'
-                    description: Additional Pod volumes.
+                    description: See `podTemplate`.
                   volumeMounts:
                     type: array
                     maxItems: 30
@@ -4922,14 +4887,14 @@ spec:
                         mountPath:
                           type: string
                           maxLength: 253
-                          description: Must differ from the operator's values.
+                          description: See `podTemplate`.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^/*((etc|run|tmp)?/*|(data|backups)(/.*)?|(etc|run)/+redoubt.*)$'')'
                             message: the mountPath would hide files that Redoubt needs, so choose another
                               path
                             messageExpression: self + ' would hide files that Redoubt needs, so choose
                               another path'
-                    description: Additional volume mounts of the main container.
+                    description: See `podTemplate`.
                   env:
                     type: array
                     maxItems: 100
@@ -4942,27 +4907,27 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: Must differ from the operator's values.
+                          description: See `podTemplate`.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^POD_IP$'')'
                             message: the name is set by the operator, so remove the variable
                             messageExpression: self + ' is set by the operator, so remove the variable'
-                    description: Additional environment variables of the main container.
+                    description: See `podTemplate`.
                   securityContext:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
-                    description: Fields that override the Pod's default security context.
+                    description: See `podTemplate`.
                   containerSecurityContext:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
-                    description: Fields that override the main container's default security context.
+                    description: See `podTemplate`.
                   labels:
                     type: object
                     maxProperties: 100
                     additionalProperties:
                       type: string
                       maxLength: 1000
-                    description: Additional Pod labels. The prefix `redoubt.dev/` is reserved.
+                    description: See `podTemplate`.
                     x-kubernetes-validations:
                     - rule: self.all(key, !key.startsWith('redoubt.dev/') && !(key in ['app.kubernetes.io/name',
                         'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by']))
@@ -4974,7 +4939,7 @@ spec:
                     additionalProperties:
                       type: string
                       maxLength: 1000
-                    description: Additional Pod annotations. The prefix `redoubt.dev/` is reserved.
+                    description: See `podTemplate`.
                     x-kubernetes-validations:
                     - rule: self.all(key, !key.startsWith('redoubt.dev/') && !(key in ['app.kubernetes.io/name',
                         'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by']))
@@ -4986,76 +4951,70 @@ spec:
                     additionalProperties:
                       type: string
                       maxLength: 1000
-                    description: Node labels that a node must have to run the Pods.
+                    description: See `podTemplate`.
                   tolerations:
                     type: array
                     maxItems: 50
                     items:
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
-                    description: Tolerations of the Pods.
+                    description: See `podTemplate`.
                   affinity:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
-                    description: Affinity rules of the Pods. A `podAntiAffinity` replaces the anti-affinity
-                      that `placement` generates.
+                    description: See `podTemplate`.
                   topologySpreadConstraints:
                     type: array
                     maxItems: 20
                     items:
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
-                    description: Topology spread constraints to add to the constraints that `placement`
-                      generates.
+                    description: See `podTemplate`.
                   imagePullSecrets:
                     type: array
                     maxItems: 20
                     items:
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
-                    description: References to Secrets for pulling images.
+                    description: See `podTemplate`.
                   imagePullPolicy:
                     type: string
                     enum:
                     - Always
                     - IfNotPresent
                     - Never
-                    description: Image pull policy of the main container.
+                    description: See `podTemplate`.
                   priorityClassName:
                     type: string
                     pattern: ^([a-z0-9][-.a-z0-9]*)?$
                     maxLength: 253
-                    description: Name of the Pods' PriorityClass.
+                    description: See `podTemplate`.
                   serviceAccountName:
                     type: string
                     pattern: ^([a-z0-9][-.a-z0-9]*)?$
                     maxLength: 253
-                    description: Name of the Pods' ServiceAccount. The ServiceAccount token is not mounted.
+                    description: See `podTemplate`.
                   schedulerName:
                     type: string
                     maxLength: 253
-                    description: Name of the scheduler for the Pods.
+                    description: See `podTemplate`.
                   runtimeClassName:
                     type: string
                     pattern: ^([a-z0-9][-.a-z0-9]*)?$
                     maxLength: 253
-                    description: Name of the Pods' RuntimeClass.
+                    description: See `podTemplate`.
                   user:
                     type: string
                     enum:
                     - Image
                     - Platform
-                    description: Source of the user and group IDs. `Image` runs as UID and GID 10001.
-                      `Platform` leaves the IDs to an admission controller, such as OpenShift's restricted-v2
-                      SCC. Defaults to `Image`.
+                    description: See `podTemplate`.
                   terminationGracePeriodSeconds:
                     type: integer
                     format: int32
                     minimum: 5
                     maximum: 3600
-                    description: Seconds allowed after SIGTERM, in which a member switches over and saves
-                      its final snapshot. Defaults to `30` or more for members, by their size, and `10`
-                      for job Pods.
+                    description: See `podTemplate`.
                   resources:
                     type: object
                     properties:
@@ -5071,20 +5030,20 @@ spec:
                             maxItems: 0
                             minProperties: 1
                             maxProperties: 0
-                            description: CPU cores, such as `0.5` or `500m`.
+                            description: See `podTemplate`.
                           memory:
                             x-kubernetes-int-or-string: true
-                            description: Memory, such as `512Mi`.
+                            description: See `podTemplate`.
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                               message: must be a number. Write 1Gi or 1G instead of 1GB
                           ephemeral-storage:
                             x-kubernetes-int-or-string: true
-                            description: Local ephemeral storage, such as `1Gi`.
+                            description: See `podTemplate`.
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                               message: must be a number. Write 1Gi or 1G instead of 1GB
-                        description: CPU and memory requests.
+                        description: See `podTemplate`.
                       limits:
                         type: object
                         maxProperties: 10
@@ -5097,23 +5056,21 @@ spec:
                             maxItems: 0
                             minProperties: 1
                             maxProperties: 0
-                            description: CPU cores, such as `0.5` or `500m`.
+                            description: See `podTemplate`.
                           memory:
                             x-kubernetes-int-or-string: true
-                            description: Memory, such as `512Mi`.
+                            description: See `podTemplate`.
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                               message: must be a number. Write 1Gi or 1G instead of 1GB
                           ephemeral-storage:
                             x-kubernetes-int-or-string: true
-                            description: Local ephemeral storage, such as `1Gi`.
+                            description: See `podTemplate`.
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                               message: must be a number. Write 1Gi or 1G instead of 1GB
-                        description: CPU and memory limits. A server's `maxmemory` derives from its memory
-                          limit.
-                    description: Requests and limits that override `spec.resources` or the defaults of
-                      a job Pod.
+                        description: See `podTemplate`.
+                    description: See `podTemplate`.
                 description: Settings for backup, archive, restore and migration Pods. These Pods inherit
                   the metadata, node selector, tolerations, priority class, ServiceAccount and security
                   contexts of `podTemplate`.
@@ -5301,9 +5258,7 @@ spec:
                                 type: string
                                 pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
-                                description: Name of a Secret with `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`
-                                  and, optionally, `AWS_SESSION_TOKEN`. Only backup, archive and restore
-                                  Pods receive the credentials. Set one of this field, `role` and `workloadIdentity`.
+                                description: See `archive.store`.
                               role:
                                 type: object
                                 properties:
@@ -5311,24 +5266,21 @@ spec:
                                     type: string
                                     minLength: 1
                                     maxLength: 500
-                                    description: ARN of the IAM role, such as `arn:aws:iam::123456789012:role/backups`.
+                                    description: See `archive.store`.
                                   serviceAccountName:
                                     type: string
                                     pattern: ^[a-z0-9][-.a-z0-9]*$
                                     maxLength: 253
-                                    description: Name of the ServiceAccount whose token may assume the
-                                      role.
+                                    description: See `archive.store`.
                                   tokenEndpoint:
                                     type: string
                                     minLength: 1
                                     maxLength: 500
-                                    description: URL of the STS endpoint, as `https://HOST[:PORT]`. If
-                                      unset, AWS STS is used.
+                                    description: See `archive.store`.
                                 required:
                                 - arn
                                 - serviceAccountName
-                                description: IAM role to assume with a ServiceAccount token (web identity),
-                                  instead of static credentials.
+                                description: See `archive.store`.
                               workloadIdentity:
                                 type: object
                                 properties:
@@ -5336,38 +5288,33 @@ spec:
                                     type: string
                                     pattern: ^[a-z0-9][-.a-z0-9]*$
                                     maxLength: 253
-                                    description: Name of the ServiceAccount that is bound to the cloud
-                                      identity.
+                                    description: See `archive.store`.
                                 required:
                                 - serviceAccountName
-                                description: Authenticates with EKS Pod Identity or IRSA instead of a
-                                  Secret.
+                                description: See `archive.store`.
                               prefix:
                                 type: string
                                 minLength: 1
                                 maxLength: 500
-                                description: Key prefix (directory) for all objects.
+                                description: See `archive.store`.
                               endpoint:
                                 type: string
                                 minLength: 1
                                 maxLength: 500
-                                description: URL of a custom endpoint, as `http(s)://HOST[:PORT]`. If
-                                  unset, Amazon S3 is used.
+                                description: See `archive.store`.
                               region:
                                 type: string
                                 minLength: 1
                                 maxLength: 100
-                                description: Region of the bucket. Defaults to `us-east-1`.
+                                description: See `archive.store`.
                               virtualHosted:
                                 type: boolean
-                                description: Uses virtual-hosted-style URLs with `endpoint`, which put
-                                  the bucket name in the hostname. Defaults to `false`.
+                                description: See `archive.store`.
                               caSecretName:
                                 type: string
                                 pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
-                                description: Secret whose `ca.crt` verifies the endpoint. Defaults to
-                                  the system CAs.
+                                description: See `archive.store`.
                               authoritiesSecretName:
                                 type: string
                                 pattern: ^[a-z0-9][-.a-z0-9]*$
@@ -5379,7 +5326,7 @@ spec:
                             - rule: '!has(self.caSecretName) || !has(self.authoritiesSecretName)'
                               message: authoritiesSecretName is the deprecated name of caSecretName, so
                                 set only caSecretName
-                            description: Amazon S3 or S3-compatible bucket.
+                            description: See `archive.store`.
                           gcs:
                             type: object
                             properties:
@@ -5392,9 +5339,7 @@ spec:
                                 type: string
                                 pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
-                                description: Name of a Secret whose `GOOGLE_SERVICE_ACCOUNT_KEY` entry
-                                  holds a service account key in JSON format. Only backup, archive and
-                                  restore Pods receive the credentials.
+                                description: See `archive.store`.
                               workloadIdentity:
                                 type: object
                                 properties:
@@ -5402,29 +5347,25 @@ spec:
                                     type: string
                                     pattern: ^[a-z0-9][-.a-z0-9]*$
                                     maxLength: 253
-                                    description: Name of the ServiceAccount that is bound to the cloud
-                                      identity.
+                                    description: See `archive.store`.
                                 required:
                                 - serviceAccountName
-                                description: Authenticates with Workload Identity Federation for GKE instead
-                                  of a Secret.
+                                description: See `archive.store`.
                               prefix:
                                 type: string
                                 minLength: 1
                                 maxLength: 500
-                                description: Key prefix (directory) for all objects.
+                                description: See `archive.store`.
                               endpoint:
                                 type: string
                                 minLength: 1
                                 maxLength: 500
-                                description: URL of a custom endpoint, as `http(s)://HOST[:PORT]`. If
-                                  unset, Google Cloud Storage is used.
+                                description: See `archive.store`.
                               caSecretName:
                                 type: string
                                 pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
-                                description: Secret whose `ca.crt` verifies the endpoint. Defaults to
-                                  the system CAs.
+                                description: See `archive.store`.
                               authoritiesSecretName:
                                 type: string
                                 pattern: ^[a-z0-9][-.a-z0-9]*$
@@ -5436,7 +5377,7 @@ spec:
                             - rule: '!has(self.caSecretName) || !has(self.authoritiesSecretName)'
                               message: authoritiesSecretName is the deprecated name of caSecretName, so
                                 set only caSecretName
-                            description: Google Cloud Storage bucket.
+                            description: See `archive.store`.
                           azure:
                             type: object
                             properties:
@@ -5444,14 +5385,12 @@ spec:
                                 type: string
                                 minLength: 1
                                 maxLength: 255
-                                description: Name of the container.
+                                description: See `archive.store`.
                               credentialsSecretName:
                                 type: string
                                 pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
-                                description: Name of a Secret with `AZURE_STORAGE_ACCOUNT_NAME`, and either
-                                  `AZURE_STORAGE_ACCOUNT_KEY` or `AZURE_STORAGE_SAS_TOKEN`. Only backup,
-                                  archive and restore Pods receive the credentials.
+                                description: See `archive.store`.
                               workloadIdentity:
                                 type: object
                                 properties:
@@ -5459,35 +5398,31 @@ spec:
                                     type: string
                                     pattern: ^[a-z0-9][-.a-z0-9]*$
                                     maxLength: 253
-                                    description: Name of the ServiceAccount that is bound to the cloud
-                                      identity.
+                                    description: See `archive.store`.
                                   storageAccount:
                                     type: string
                                     minLength: 1
                                     maxLength: 63
-                                    description: Name of the storage account.
+                                    description: See `archive.store`.
                                 required:
                                 - serviceAccountName
                                 - storageAccount
-                                description: Authenticates with Microsoft Entra Workload ID instead of
-                                  a Secret.
+                                description: See `archive.store`.
                               prefix:
                                 type: string
                                 minLength: 1
                                 maxLength: 500
-                                description: Key prefix (directory) for all objects.
+                                description: See `archive.store`.
                               endpoint:
                                 type: string
                                 minLength: 1
                                 maxLength: 500
-                                description: URL of a custom endpoint, as `http(s)://HOST[:PORT]`. If
-                                  unset, `<account>.blob.core.windows.net` is used.
+                                description: See `archive.store`.
                               caSecretName:
                                 type: string
                                 pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
-                                description: Secret whose `ca.crt` verifies the endpoint. Defaults to
-                                  the system CAs.
+                                description: See `archive.store`.
                               authoritiesSecretName:
                                 type: string
                                 pattern: ^[a-z0-9][-.a-z0-9]*$
@@ -5499,13 +5434,12 @@ spec:
                             - rule: '!has(self.caSecretName) || !has(self.authoritiesSecretName)'
                               message: authoritiesSecretName is the deprecated name of caSecretName, so
                                 set only caSecretName
-                            description: Azure Blob Storage container.
+                            description: See `archive.store`.
                           claimName:
                             type: string
                             pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
-                            description: Name of a PersistentVolumeClaim to use instead of an object store.
-                              Backup, archive and restore Pods mount the volume.
+                            description: See `archive.store`.
                         description: Object store or volume to restore from.
                         x-kubernetes-validations:
                         - rule: '[has(self.s3), has(self.gcs), has(self.azure), has(self.claimName)].filter(one,

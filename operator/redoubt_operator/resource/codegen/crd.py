@@ -62,6 +62,12 @@ PAIRS_MAX: Final = 100
 SINGLE_LINE: Final = r"^[^\r\n]*$"
 MANAGED: Final = "is managed by the operator and cannot be set in config"
 DEPRECATED: Final = "Deprecated: use "
+# Objects with the same fields as another object. To save space, the CRD describes those fields only once.
+REPEATED: Final = {
+    "bootstrap.backup.store": "archive.store",
+    "jobPodTemplate": "podTemplate",
+    "podTemplate.resources": "resources",
+}
 
 Schema = dict[str, Any]
 
@@ -174,6 +180,9 @@ def _version(name: str, *, is_stored: bool) -> Schema:
 
 
 def _root_schema() -> Schema:
+    spec = spec_schema()
+    for copy, original in REPEATED.items():
+        _refer_to(original, _field(spec, original), _field(spec, copy))
     return {
         "type": "object",
         "description": "RedoubtCluster is a Redis-compatible cluster that the operator manages.",
@@ -183,10 +192,25 @@ def _root_schema() -> Schema:
             "apiVersion": {"type": "string"},
             "kind": {"type": "string"},
             "metadata": {"type": "object", "properties": {"name": _name()}},
-            "spec": spec_schema(),
+            "spec": spec,
             "status": status_schema(),
         },
     }
+
+
+def _field(schema: Schema, path: str) -> Schema:
+    for name in path.split("."):
+        schema = schema["properties"][name]
+    return schema
+
+
+def _refer_to(path: str, original: Schema, copy: Schema) -> None:
+    """Replace each description in `copy` that repeats the description in `original` with a reference."""
+    for name, field in copy.get("items", copy).get("properties", {}).items():
+        twin = original.get("items", original)["properties"][name]
+        if field["description"] == twin["description"] and not twin["description"].startswith(DEPRECATED):
+            field["description"] = min(field["description"], f"See `{path}`.", key=len)
+        _refer_to(path, twin, field)
 
 
 def _name() -> Schema:
