@@ -259,4 +259,6 @@ class Routing:
         endpoint = endpoint_for(ctx, node) or direct_endpoint(ctx, node)
         if endpoint is None:
             return NO_EXTERNAL_ADDRESS
+        if not endpoint.port:
+            return UNSERVED  # The node's address was dropped. Clients retry this error.
         return ErrorReply(b"%s %d %s:%d" % (kind, slot, (endpoint.host or "").encode(), endpoint.port))

@@ -52,6 +52,13 @@ def test_a_key_of_another_node_is_moved_and_keys_of_different_slots_are_refused(
     assert client.ask("PING") == SimpleString(b"PONG")
 
 
+def test_no_redirection_leads_to_a_dropped_address() -> None:
+    stage = Stage(HALF, "--cluster-allow-reads-when-down", "yes")
+    stage.talk(300)
+    stage.cluster.membership.keep_addresses(set(), stage.now_ms)
+    assert stage.connect().ask("GET", "foo") == ErrorReply(b"CLUSTERDOWN Hash slot not served")
+
+
 def test_redirections_name_the_host_or_nothing_as_configured() -> None:
     for kind, shown in ((b"hostname", b"two.example.com"), (b"unknown-endpoint", b"")):
         stage = Stage(HALF)
