@@ -21,6 +21,7 @@ from redoubt_operator.model.observation import (
 from redoubt_operator.model.password_record import RecordSecret
 from redoubt_operator.model.slot_migrations import is_planning, read_journal
 from redoubt_operator.model.slots import SlotRange, parse_slots
+from redoubt_operator.plan.core.orphaned_slots import OrphanedSlots, orphaned_slots
 from redoubt_operator.plan.core.slot_ownership import (
     Owner,
     effective_slots,
@@ -65,7 +66,7 @@ def build_view(
     for server in sorted(servers, key=lambda one: (one.shard, one.serial)):
         if server.shard < count:
             by_shard[server.shard].append(server)
-    elsewhere = _slots_of_other_shards(count, by_shard, owned, rows)
+    elsewhere, orphaned = _distribute_slots(by_shard, owned, rows, claims)
     founded = recorded if recorded is not None else count
     shards = tuple(
         _shard(
@@ -78,6 +79,7 @@ def build_view(
             owned,
             rows.get(index, {}),
             elsewhere[index],
+            orphaned.get(index, OrphanedSlots()),
             founded,
             spec,
         )
@@ -176,6 +178,7 @@ def _shard(
     owned: Mapping[str, tuple[SlotRange, ...]],
     row: Mapping[str, Any],
     elsewhere: tuple[SlotRange, ...],
+    orphaned: OrphanedSlots,
     founded: int,
     spec: ClusterSpec,
 ) -> Shard:
@@ -184,7 +187,7 @@ def _shard(
     member_ids = {server.node_id for server in servers if server.node_id}
     mine_now = (one for node_id in sorted(member_ids) for one in owned.get(node_id, ()))
     recorded = without(parse_slots(str(row.get("slots", ""))), elsewhere)
-    slots = tuple(sorted(mine_now, key=lambda one: one.first)) or recorded
+    slots = tuple(sorted(mine_now, key=lambda one: one.first)) or recorded or orphaned.slots
     first_split = slot_ranges(founded)[index : index + 1]
     awaits_initial_slots = not slots and bool(first_split) and not overlap(first_split, elsewhere)
     slots = first_split if awaits_initial_slots else slots
@@ -194,6 +197,8 @@ def _shard(
     statuses = [server.status for server in servers if server.status is not None]
     epochs += [status.config_epoch for status in statuses if status.slots or status.slots_at_boot]
     mounted = {server.pod.claim for server in servers if server.state is not ServerState.LOST}
+    unseen = _unseen_copies(servers, foreign, _blank(servers, mine, seen) if recorded else set())
+    unseen += [f"Volume {one} may hold these slots and is unread." for one in orphaned.unread_volumes[:1]]
     shard = Shard(
         index=index,
         servers=tuple(servers),
@@ -217,7 +222,8 @@ def _shard(
         kept=tuple(one for one in seen.status.get("keptCopies") or () if one.get("shard") == index),
         loss_recorded=bool(row.get("dataLost")),
         losses_reported=tuple(one["pod"] for one in row.get("members", ()) if one.get("resumedEmpty")),
-        unseen=tuple(_unseen_copies(servers, foreign, _blank(servers, mine, seen) if recorded else set())),
+        unseen=tuple(unseen),
+        has_guessed_slots=orphaned.is_guess,
         # A shard without slots has no data, so its volumes hold no copy.
         unmounted=tuple(
             claim for claim in mine if slots and claim.name not in mounted and not claim.is_terminating
@@ -243,22 +249,30 @@ def _has_been_synchronous(servers: list[Server], row: Mapping[str, Any]) -> bool
     return is_recorded or any(one.status is not None and one.status.synchronous_replicas for one in servers)
 
 
-def _slots_of_other_shards(
-    count: int,
+def _distribute_slots(
     by_shard: Sequence[Sequence[Server]],
     owned: Mapping[str, tuple[SlotRange, ...]],
     rows: Mapping[int, Mapping[str, Any]],
-) -> list[tuple[SlotRange, ...]]:
-    """Return for each shard the slots that other shards own, now or according to the previous status."""
+    claims: tuple[Claim, ...],
+) -> tuple[list[tuple[SlotRange, ...]], dict[int, OrphanedSlots]]:
+    """Return for each shard the slots of all other shards, and the orphaned slots that it gets."""
     held: list[tuple[SlotRange, ...]] = []
-    for index in range(count):
-        ids = sorted({server.node_id for server in by_shard[index] if server.node_id})
+    vacant: dict[int, Sequence[Server]] = {}
+    for index, servers in enumerate(by_shard):
+        row = rows.get(index, {})
+        ids = sorted({server.node_id for server in servers if server.node_id})
         mine = tuple(one for node_id in ids for one in owned.get(node_id, ()))
-        held.append(mine or parse_slots(str(rows.get(index, {}).get("slots", ""))))
-    return [
-        tuple(one for other in range(count) if other != index for one in held[other])
-        for index in range(count)
+        held.append(mine or parse_slots(str(row.get("slots", ""))))
+        if not held[index] and row.get("state") != "Leaving":
+            vacant[index] = servers
+    orphaned = orphaned_slots(vacant, held, owned, claims)
+    for index, found in orphaned.items():
+        held[index] = found.slots
+    elsewhere = [
+        tuple(one for other, slots in enumerate(held) if other != index for one in slots)
+        for index in range(len(held))
     ]
+    return elsewhere, orphaned
 
 
 def _blank(servers: list[Server], claims: tuple[Claim, ...], seen: Observation) -> set[str]:

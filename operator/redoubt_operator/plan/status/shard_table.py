@@ -110,7 +110,7 @@ def recorded_restarts(seen: Observation) -> dict[str, int]:
 
 def _row(shard: Shard, draft: Draft, last_master: str) -> dict[str, Any]:
     row: dict[str, Any] = {"shard": shard.index, "state": _shard_state(shard, draft)}
-    if shard.was_formed and shard.slots:
+    if shard.was_formed and shard.slots and not shard.has_guessed_slots:
         row["slots"] = format_slots(shard.slots)
     master = shard.master.pod.name if shard.master is not None else last_master
     if master:
