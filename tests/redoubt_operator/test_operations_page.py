@@ -81,7 +81,7 @@ def reasons() -> set[str]:
                     results = {"Accepted", "Done", "Refused", "Failed"} & texts(answers[request])
                     found |= {f"{request}{result}" for result in results}
                 case computed:  # of a condition that flipped, or of a blocker
-                    assert ast.unparse(computed) in ("reason", "one.reason")
+                    assert ast.unparse(computed) in ("reason", "one.reason.value")
     return found
 
 

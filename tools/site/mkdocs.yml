@@ -112,6 +112,7 @@ nav:
           - reference/api-users.md
           - reference/samples.md
           - reference/status.md
+          - reference/blockers.md
           - reference/events.md
           - reference/kubectl.md
           - reference/operator-configuration.md

@@ -17,6 +17,7 @@ from redoubt_operator.kubectl.clusters import read_cluster
 from redoubt_operator.kubectl.operations import BAD_RESULTS, POLL_INTERVAL_S, Outcome, Refused
 from redoubt_operator.kubectl.promotion_losses import last_replicated_writes, possible_losses
 from redoubt_operator.kubectl.staleness import operator_warning
+from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.names import ACCEPT_STALE, ANNOTATION_FORCE_PROMOTION, ANNOTATION_RESYNC
 from redoubt_operator.plan.core.messages import sentences
 
@@ -48,7 +49,9 @@ async def promote(kube: Kube, wanted: Promotion, on_progress: Callable[[str], No
     if warning := await operator_warning(kube):
         on_progress(warning)
     site, sites = spec["self"], status.get("sites") or {}
-    is_held = any(one["reason"] == "SiteStandbyHasData" for one in status.get("blockers") or ())
+    is_held = any(
+        one["reason"] == BlockerReason.SITE_STANDBY_HAS_DATA for one in status.get("blockers") or ()
+    )
     if sites.get("role") == "Primary" and not (is_held and wanted.is_forced):
         return _already_primary(site, spec["primary"])
     if not sites.get("epoch"):

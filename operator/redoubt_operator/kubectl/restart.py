@@ -15,6 +15,7 @@ from redoubt_operator.kube.client import Kube
 from redoubt_operator.kube.resources import CLUSTERS, Json
 from redoubt_operator.kubectl.clusters import read_cluster
 from redoubt_operator.kubectl.operations import Outcome
+from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.names import ANNOTATION_PAUSED
 
 RESTARTED_AT: Final = "kubectl.kubernetes.io/restartedAt"
@@ -62,7 +63,9 @@ def _obstacle(manifest: Json) -> str:
 def _outcome(name: str, manifest: Json) -> Outcome | None:
     """Return the result of the restart, or None while it is in progress."""
     status = manifest["status"]
-    halts = (one["evidence"] for one in status.get("blockers") or () if one["reason"] == "RollHalted")
+    halts = (
+        one["evidence"] for one in status.get("blockers") or () if one["reason"] == BlockerReason.ROLL_HALTED
+    )
     if cause := _obstacle(manifest) or next(halts, ""):
         return Outcome(f"the restart of {name} has halted: {cause}", False)
     conditions = {one["type"]: one for one in status.get("conditions") or ()}

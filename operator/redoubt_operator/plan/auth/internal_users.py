@@ -21,6 +21,7 @@ The internal users always have the passwords of `default`. passwords.py rotates 
 
 from typing import Final
 
+from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.names import MEMBER_USER
 from redoubt_operator.model.observation import Unknown
 from redoubt_operator.model.password_record import InternalUserStage, Login, ManagedUser, PasswordRecord
@@ -56,11 +57,10 @@ def reconcile_internal_users(
             if text := rule_error(view, server, user.name, user.acl):
                 draft.block(
                     Blocker(
-                        "UserRefused",
+                        BlockerReason.USER_REFUSED,
                         f"Pod {server.pod.name} rejected ACL user {user.name}: {text}",
                         "This image does not support the internal users. Use a newer image, or set "
                         "spec.auth.defaultUser to Enabled and spec.auth.enabled to true.",
-                        is_stalling=True,
                     )
                 )
 

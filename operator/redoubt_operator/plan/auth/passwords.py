@@ -22,6 +22,7 @@ from typing import Final
 
 from redoubt_operator.model import names
 from redoubt_operator.model.actions import CreateSecret, SetPasswords, StorePasswords
+from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.keyring import digest_of
 from redoubt_operator.model.observation import AuthSecret, Observation, Unknown
 from redoubt_operator.model.password_record import (
@@ -140,10 +141,9 @@ def _ensure_secret(
     alternative = ", or correct spec.auth.secretName or spec.auth.secretKey" if spec.auth.secret_name else ""
     draft.block(
         Blocker(
-            "PasswordMissing",
+            BlockerReason.PASSWORD_MISSING,
             f"Secret {name} {problem}.{consequence}",
             f"Store a password in Secret {name} under the key {spec.auth.secret_key}{alternative}.",
-            is_stalling=True,
         )
     )
 
@@ -172,7 +172,7 @@ def _create_record(
 def _name_conflict(view: ClusterView) -> Blocker:
     name = names.password_record_name(view.seen.meta.name)
     return Blocker(
-        "NameTaken",
+        BlockerReason.NAME_TAKEN,
         f"Secret {name} exists but is not the operator's password record, so the password cannot be rotated.",
         f"Delete Secret {name}, after copying it to another name if you need it. The cluster keeps running.",
     )

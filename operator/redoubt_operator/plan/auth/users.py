@@ -15,6 +15,7 @@ from dataclasses import replace
 from typing import Final
 
 from redoubt_operator.model.actions import DeleteUser, SetUser
+from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.names import REQUESTED_USER_PREFIX
 from redoubt_operator.model.observation import NOT_QUERIED, Unknown
 from redoubt_operator.model.password_record import AclUser, ManagedUser, PasswordRecord
@@ -195,10 +196,9 @@ def _report_secret(view: ClusterView, user: User, is_kept: bool, draft: Draft) -
     consequence = "keeps its current passwords" if is_kept else "cannot be created without a password"
     draft.block(
         Blocker(
-            "PasswordMissing",
+            BlockerReason.PASSWORD_MISSING,
             f"Secret {name} {problem}. User {user.name} {consequence}.",
             f"Store a password in Secret {name} under any key.",
-            is_stalling=True,
         )
     )
 
@@ -209,10 +209,9 @@ def _report_refusal(view: ClusterView, user: User, draft: Draft) -> None:
     if text:
         draft.block(
             Blocker(
-                "UserRefused",
+                BlockerReason.USER_REFUSED,
                 f"Pod {pod} rejected ACL user {user.name}: {text}",
                 f"Correct the rules of user {user.name} in spec.users. Until then, the user is unchanged.",
-                is_stalling=True,
             )
         )
 

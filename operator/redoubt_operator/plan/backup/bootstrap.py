@@ -11,6 +11,7 @@ from dataclasses import replace
 from typing import Any, Final
 
 from redoubt_operator.model.actions import CreatePod, DeletePod
+from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.names import restore_pod_name
 from redoubt_operator.model.observation import JobPod, Observation, Unknown
 from redoubt_operator.plan.backup.restore_report import restored_message
@@ -120,7 +121,7 @@ def reconcile_bootstrap(spec: ClusterSpec, view: ClusterView, draft: Draft, now_
     if after.phase is Phase.FAILED:
         hint = "Fix the reported error, then delete the cluster and create it again."
         hint = NOT_EMPTY_HINT if after.reason == TARGET_NOT_EMPTY else hint
-        draft.block(Blocker("RestoreFailed", f"{after.reason}: {after.message}", hint, is_stalling=True))
+        draft.block(Blocker(BlockerReason.RESTORE_FAILED, f"{after.reason}: {after.message}", hint))
     elif not after.is_over:
         draft.requeue(RESTORING_S)
 

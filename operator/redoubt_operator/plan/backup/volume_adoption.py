@@ -13,13 +13,12 @@ from dataclasses import replace
 from typing import Final
 
 from redoubt_operator.model.actions import PatchClaim
+from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.conditions import DataLost
 from redoubt_operator.model.names import ANNOTATION_BOOTSTRAP, NOT_BOOTSTRAPPED
 from redoubt_operator.plan.core.conditions import (
     ADOPTED,
     ANNOTATION_ACKNOWLEDGE_LOSS,
-    MARKER_FOUND,
-    VOLUMES_INCOMPLETE,
     previous_condition,
     slots_covered,
 )
@@ -67,7 +66,11 @@ def adopt_volumes(
             return None
         hint = f"Restore the missing PersistentVolumeClaims. {START_OVER}"
         return _block(
-            journal, VOLUMES_INCOMPLETE, "The retained volumes do not cover all slots.", hint, draft
+            journal,
+            BlockerReason.VOLUMES_INCOMPLETE,
+            "The retained volumes do not cover all slots.",
+            hint,
+            draft,
         )
     statuses = [one.master.status for one in view.shards if one.master is not None and one.master.status]
     keys = sum(status.keys for status in statuses)
@@ -82,13 +85,13 @@ def adopt_volumes(
             "unfinished bootstrap. Resuming could overwrite newer writes."
         )
         hint = f"To keep the data as it is, delete the key {own_key}. {START_OVER}"
-        return _block(journal, MARKER_FOUND, evidence, hint, draft)
+        return _block(journal, BlockerReason.BOOTSTRAP_MARKER_FOUND, evidence, hint, draft)
     if draft.losses or previous_condition(view.seen, DataLost.name).get("status") == "True":
         if not keys:
             return None  # Nothing is left that a bootstrap could overwrite.
         evidence = "The retained volumes hold only part of the data. Condition DataLost names the shards."
         hint = f"To keep the remaining data, set the annotation {ANNOTATION_ACKNOWLEDGE_LOSS}. {START_OVER}"
-        return _block(journal, VOLUMES_INCOMPLETE, evidence, hint, draft)
+        return _block(journal, BlockerReason.VOLUMES_INCOMPLETE, evidence, hint, draft)
     message = f"Adopted the existing volumes with {keys:,} keys. Nothing was copied from {source}."
     return replace(journal, phase=Phase.COMPLETE, reason=ADOPTED, message=message, finished_at_s=now_s)
 
@@ -119,6 +122,6 @@ def _recorded(shard: Shard) -> set[str]:
     return {claim.bootstrap for claim in shard.claims}
 
 
-def _block(journal: JobStatus, reason: str, evidence: str, hint: str, draft: Draft) -> JobStatus:
-    draft.block(Blocker(reason, evidence, hint, is_stalling=True))
-    return replace(journal, reason=reason, message=evidence)
+def _block(journal: JobStatus, reason: BlockerReason, evidence: str, hint: str, draft: Draft) -> JobStatus:
+    draft.block(Blocker(reason, evidence, hint))
+    return replace(journal, reason=reason.value, message=evidence)

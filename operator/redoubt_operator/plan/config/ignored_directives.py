@@ -5,6 +5,7 @@ valid.
 """
 
 from redoubt_operator.model import user_limits
+from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.plan.core.draft import Blocker
 from redoubt_operator.resource.durability import DURABILITY_DIRECTIVES
 from redoubt_operator.resource.reserved_directives import WITHHELD
@@ -29,4 +30,4 @@ def ignored_directive(name: str, value: str) -> Blocker:
     else:
         evidence = f"Directive {name} has no effect, because the servers do not support it."
         hint = f"Correct the name of spec.config.{name}, or remove the directive."
-    return Blocker("DirectiveIgnored", evidence, hint, is_stalling=True)
+    return Blocker(BlockerReason.DIRECTIVE_IGNORED, evidence, hint)

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from redoubt_operator.model.actions import SetConfig
+from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.conditions import ConfigApplied
 from redoubt_operator.model.names import member_host
 from redoubt_operator.model.observation import ClusterMeta, ConfigRefusal, Unknown
@@ -99,14 +100,13 @@ def reconcile_live_config(
     for one in refused_directives(spec, view):
         draft.block(
             Blocker(
-                "ConfigRefused",
+                BlockerReason.CONFIG_REFUSED,
                 f"Directive {one.directive} cannot be set to {one.value!r}. {one.message}",
                 f"Correct spec.config.{one.directive}. Until then, redis.conf keeps the previous value.",
-                is_stalling=True,
             )
         )
     for mistake in spec.config_mistakes:
-        draft.block(Blocker("DirectiveIgnored", mistake.message, mistake.hint, is_stalling=True))
+        draft.block(Blocker(BlockerReason.DIRECTIVE_IGNORED, mistake.message, mistake.hint))
     is_rolling = any(one.pod.revision != view.revision for one in view.servers)
     for name in unknown_directives(spec, view):
         if name in WITHHELD or not is_rolling:  # A newer image may support the directive.

@@ -5,6 +5,7 @@ take over. An older server also does not start with the directive, so redis.conf
 changes. A member that starts without the directive gets it before its role.
 """
 
+from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.plan.config.member_directive import reported_values, set_directive
 from redoubt_operator.plan.core.draft import Blocker, Draft
 from redoubt_operator.plan.core.messages import named
@@ -27,11 +28,11 @@ def reconcile_standalone(spec: ClusterSpec, view: ClusterView, draft: Draft) -> 
     if older and _is_wanted(spec, view):
         draft.block(
             Blocker(
-                "StandaloneUnsupported",
+                BlockerReason.STANDALONE_UNSUPPORTED,
                 f"The image of {named('Pod', [pod.name for pod in older])} does not support "
                 "spec.standalone, so all members still answer cluster commands.",
                 "Set spec.image to a newer image.",
-                is_stalling=any(pod.revision == view.revision for pod in older),
+                needs_action=any(pod.revision == view.revision for pod in older),
             )
         )
 

@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from redoubt_operator.model.actions import SetConfig
+from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.observation import Unknown
 from redoubt_operator.model.user_limits import DIRECTIVE, entries_of
 from redoubt_operator.plan.core.draft import WAITING_S, Blocker, Draft, target
@@ -41,11 +42,11 @@ def reconcile_user_limits(spec: ClusterSpec, view: ClusterView, draft: Draft) ->
     if older and any(one.values.text for one in in_spec):  # A RedoubtUser alone never causes a blocker.
         draft.block(
             Blocker(
-                "LimitsUnsupported",
+                BlockerReason.LIMITS_UNSUPPORTED,
                 f"The image of {named('Pod', [pod.name for pod in older])} does not support limits for "
                 "users, so no limit applies there.",
                 "Set spec.image to a newer image.",
-                is_stalling=any(pod.revision == view.revision for pod in older),
+                needs_action=any(pod.revision == view.revision for pod in older),
             )
         )
 

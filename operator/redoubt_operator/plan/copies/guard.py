@@ -9,6 +9,7 @@ from typing import Final
 
 from redoubt_operator.model import names
 from redoubt_operator.model.actions import Action, DeleteClaim, DeletePod, PatchClaim
+from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.timestamps import rfc3339
 from redoubt_operator.plan.core.conditions import CACHE_POLICIES
 from redoubt_operator.plan.core.containment import contained_stores, diverged_files, is_redundant
@@ -62,7 +63,9 @@ def _objection(spec: ClusterSpec, shard: Shard, server: Server) -> Blocker | Non
     else:
         return None
     evidence = f"Deleting Pod {pod.name} would destroy {what}, which may have writes that exist nowhere else."
-    return Blocker("LastCopy", evidence, hint, shard.index, is_transient=not files, is_stalling=bool(files))
+    return Blocker(
+        BlockerReason.LAST_COPY, evidence, hint, shard.index, is_transient=not files, needs_action=bool(files)
+    )
 
 
 def _may_have_own_writes(shard: Shard, server: Server) -> bool:

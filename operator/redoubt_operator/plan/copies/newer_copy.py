@@ -8,6 +8,7 @@ The planner asks this rule before any failover. The shard waits while the master
 from typing import Final
 
 from redoubt_operator.model.actions import AssignMaster
+from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.conditions import SlotsCovered
 from redoubt_operator.model.observation import MemberStatus, Phase
 from redoubt_operator.plan.core.conditions import CACHE_POLICIES, age_s
@@ -17,7 +18,6 @@ from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Sh
 from redoubt_operator.plan.failover.promotion import TAKEOVER, best_replica
 from redoubt_operator.resource.spec import ClusterSpec, PersistenceMode
 
-NEWER_COPY_AWAITED: Final = "NewerCopyAwaited"
 RETURN_S: Final = 300.0  # The time for a machine to reboot. Kubernetes gives up its Pods after this time too.
 
 
@@ -58,7 +58,7 @@ def prefer_newer_copy(spec: ClusterSpec, view: ClusterView, shard: Shard, draft:
         f"{replica.pod.name}. Warning: the shard then loses the writes that this Pod lacks."
     )
     evidence = f"Shard {shard.index} has no master and no replica in sync. {evidence}"
-    draft.block(Blocker(NEWER_COPY_AWAITED, evidence, hint, shard.index, is_transient=True))
+    draft.block(Blocker(BlockerReason.NEWER_COPY_AWAITED, evidence, hint, shard.index, is_transient=True))
     return True
 
 

@@ -9,6 +9,7 @@ from typing import Any, Final
 from redoubt_operator.model.actions import (
     RecordEvent,
 )
+from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.condition_type import Condition
 from redoubt_operator.model.conditions import CopiesKept
 from redoubt_operator.model.observation import Unknown
@@ -68,7 +69,7 @@ def report_deleted_volumes(shard: Shard, draft: Draft) -> None:
     if doomed := [one.name for one in shard.claims if one.is_terminating and one.name in mounted]:
         evidence = f"The deletion of {named('volume', doomed)} takes effect when the Pod stops."
         hint = "Do not delete the Pods. A rolling update moves the data to new volumes."
-        draft.block(Blocker("VolumeDeleted", evidence, hint, shard.index))
+        draft.block(Blocker(BlockerReason.VOLUME_DELETED, evidence, hint, shard.index))
 
 
 def _volumes(spec: ClusterSpec, shard: Shard) -> list[Row]:

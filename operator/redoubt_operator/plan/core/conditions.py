@@ -37,8 +37,6 @@ ANNOTATION_ACKNOWLEDGE_LOSS: Final = "redoubt.dev/acknowledge-data-loss"
 FOLLOWING: Final = "Following"  # In sync with the source server and ready for the cutover.
 INVALID_SPEC: Final = "InvalidSpec"
 ADOPTED: Final = "VolumesAdopted"
-VOLUMES_INCOMPLETE: Final = "VolumesIncomplete"
-MARKER_FOUND: Final = "BootstrapMarkerFound"
 RESTORING_S: Final = 2.0  # The bootstrap Pod's progress triggers no watch event.
 
 

@@ -9,6 +9,8 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from redoubt_operator.model.actions import Action, ActionTarget, DeletePod, RecordEvent
+from redoubt_operator.model.blocker_type import Stalls
+from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.slot_migrations import MigrationJournal
 from redoubt_operator.model.user_requests import UserReport
 from redoubt_operator.plan.core.jobs import JobStatus
@@ -23,16 +25,23 @@ UNHURRIED_S: Final = 5.0  # After an optional write, which a quota may reject in
 class Blocker:
     """A problem that stops the operator, with evidence and a hint for the user.
 
-    A transient blocker is normal for a few seconds, such as during a container start, and appears only if it
-    persists. A stalling blocker needs manual action and sets the Stalled condition.
+    A transient blocker normally clears by itself, such as during a container start. The status hides it for
+    the grace period that model/blockers.py declares.
     """
 
-    reason: str
+    reason: BlockerReason
     evidence: str
     hint: str
     shard: int | None = None
     is_transient: bool = False
-    is_stalling: bool = False
+    since_s: float | None = None  # The start of the grace period. None: when the cluster became unready.
+    needs_action: bool = False  # Only for a reason that sometimes stalls.
+
+    @property
+    def is_stalling(self) -> bool:
+        """Whether the blocker needs manual action and sets the Stalled condition."""
+        stalls = self.reason.type.stalls
+        return self.needs_action if stalls is Stalls.SOMETIMES else stalls is Stalls.YES
 
 
 @dataclass(slots=True)

@@ -5,6 +5,7 @@ The servers decide whether a proof exists, and report the cause in REDOUBT STATU
 
 from typing import Final
 
+from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.conditions import DurabilityHealthy
 from redoubt_operator.model.names import ANNOTATION_ACCEPT_DATA_LOSS
 from redoubt_operator.plan.core.conditions import age_s
@@ -13,7 +14,6 @@ from redoubt_operator.plan.core.messages import sentences
 from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Shard
 from redoubt_operator.plan.durability.reasons import Reason, reason_of
 
-PROMOTION_UNPROVEN: Final = "PromotionUnproven"
 LOST_NODE_HINT: Final = (
     "If a replica's node is powered off and cannot return, run "
     "`kubectl taint node NODE node.kubernetes.io/out-of-service=nodeshutdown:NoExecute`."
@@ -42,7 +42,7 @@ def report_blocked_master(view: ClusterView, shard: Shard, draft: Draft, now_s: 
             "Recover the shard's replicas, their nodes or their network. Writes then resume automatically.",
             LOST_NODE_HINT if missing or is_member_down else "",
         )
-        draft.block(Blocker("WritesBlocked", evidence, hint, shard.index, is_transient=True))
+        draft.block(Blocker(BlockerReason.WRITES_BLOCKED, evidence, hint, shard.index, is_transient=True))
 
 
 def report_refusal(view: ClusterView, shard: Shard, candidate: Server, draft: Draft, now_s: float) -> None:
@@ -69,7 +69,14 @@ def promotion_unproven(view: ClusterView, shard: Shard, evidence: str, now_s: fl
     is_final = (
         shard.is_complete and age_s(view.seen, DurabilityHealthy.name, "False", now_s) >= PROOF_TIMEOUT_S
     )
-    return Blocker(PROMOTION_UNPROVEN, evidence, hint, shard.index, is_transient=True, is_stalling=is_final)
+    return Blocker(
+        BlockerReason.PROMOTION_UNPROVEN,
+        evidence,
+        hint,
+        shard.index,
+        is_transient=True,
+        needs_action=is_final,
+    )
 
 
 def _lost_member_hint(shard: Shard, master: Server) -> str:

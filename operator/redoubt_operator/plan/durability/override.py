@@ -9,11 +9,11 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from redoubt_operator.model.actions import AcceptDataLoss
+from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.names import ANNOTATION_ACCEPT_DATA_LOSS
 from redoubt_operator.model.timestamps import rfc3339, seconds
 from redoubt_operator.plan.core.draft import SOON_S, Draft, target
 from redoubt_operator.plan.core.view import ClusterView, Shard
-from redoubt_operator.plan.durability.blockers import PROMOTION_UNPROVEN
 from redoubt_operator.plan.failover.promotion import newest_copy, promote_newest_copy, proof_of_master_death
 from redoubt_operator.plan.failover.switchover import ACCEPTED, DONE, FAILED, REFUSED, REQUEST_LENGTH_MAX
 
@@ -66,8 +66,8 @@ def _decide(view: ClusterView, request: str, draft: Draft) -> Row:
 
 def _refusal(view: ClusterView, shard: Shard) -> str:
     blockers = {(one.get("reason"), one.get("shard")) for one in view.seen.status.get("blockers") or ()}
-    if shard.has_proven_master or (PROMOTION_UNPROVEN, shard.index) not in blockers:
-        return f"Shard {shard.index} has no {PROMOTION_UNPROVEN} blocker to override."
+    if shard.has_proven_master or (BlockerReason.PROMOTION_UNPROVEN, shard.index) not in blockers:
+        return f"Shard {shard.index} has no {BlockerReason.PROMOTION_UNPROVEN} blocker to override."
     if _may_have_hidden_master(view, shard):
         return (
             f"The master of shard {shard.index} is unreachable and may still be running. Shut down its node "

@@ -12,6 +12,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from redoubt_operator.model.actions import AcceptDataLoss, SetConfig
+from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.observation import Role, Unknown
 from redoubt_operator.plan.core.draft import Blocker, Draft, target
 from redoubt_operator.plan.core.messages import named
@@ -101,11 +102,11 @@ def _report_unsupported(view: ClusterView, draft: Draft) -> None:
     if older:
         draft.block(
             Blocker(
-                "DurabilityUnsupported",
+                BlockerReason.DURABILITY_UNSUPPORTED,
                 f"The image of {named('Pod', [pod.name for pod in older])} does not support "
                 "spec.durability, so a failover can lose acknowledged writes.",
                 "Set spec.image to a newer image. Synchronous replication starts after the rolling update.",
-                is_stalling=any(pod.revision == view.revision for pod in older),
+                needs_action=any(pod.revision == view.revision for pod in older),
             )
         )
 

@@ -18,6 +18,7 @@ The servers elect a master by themselves. The operator adds what Kubernetes know
 from typing import Final
 
 from redoubt_operator.model.actions import AssignMaster, ForceFailover, Forget
+from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.conditions import SlotsCovered
 from redoubt_operator.model.observation import CONNECTION_REFUSED, Phase, Unknown
 from redoubt_operator.model.tie_breaker import read_record
@@ -31,7 +32,6 @@ from redoubt_operator.plan.failover.first_master import assign_slots, first_mast
 from redoubt_operator.plan.failover.voters import VOTERS_MIN, voter_ids
 
 ELECTION_TIMEOUT_S: Final = 3.0  # The node timeout. A winnable election has finished by then.
-COPIES_NOT_SEEN: Final = "CopiesNotSeen"
 STARTUP_S: Final = 300.0
 """Scheduling, attaching a volume and pulling an image can take this long. Until then no hint mentions
 deleting a volume, and a cluster that wakes from hibernation does not report CopiesNotSeen."""
@@ -50,7 +50,7 @@ def fail_over(view: ClusterView, shard: Shard, draft: Draft, now_s: float) -> No
         advice = deletion_hint(shard, unreachable, shard.unmounted if is_overdue else ())
         draft.block(
             Blocker(
-                COPIES_NOT_SEEN,
+                BlockerReason.COPIES_NOT_SEEN,
                 f"Shard {shard.index} has no master and no replica in sync. "
                 f"{sentences(*shard.missing_copies)}",
                 sentences(
@@ -169,7 +169,7 @@ def promote_replica(view: ClusterView, shard: Shard, best: Server, draft: Draft,
             unreachable = [one for one in shard.servers if one.state is ServerState.UNREACHABLE]
             draft.block(
                 Blocker(
-                    "MasterSilent",
+                    BlockerReason.MASTER_SILENT,
                     f"The master of shard {shard.index} is unreachable. {obstacle}, the cluster cannot "
                     f"distinguish a failed server from a network partition. {describe_copies(shard)}",
                     deletion_hint(shard, unreachable),
@@ -208,7 +208,7 @@ def promote_newest_copy(view: ClusterView, shard: Shard, draft: Draft) -> None:
                 f"of sync ({newest.status.out_of_sync})."
             )
             hint = f"To promote Pod {newest.pod.name} and lose the writes that it lacks, send it {TAKEOVER}."
-            draft.block(Blocker("ReplicaOutOfSync", evidence, hint, shard.index, is_stalling=True))
+            draft.block(Blocker(BlockerReason.REPLICA_OUT_OF_SYNC, evidence, hint, shard.index))
             return
         if not shard.loss_recorded and (witness := _member_with_lost_write(shard, newest)):
             draft.losses[shard.index] = (

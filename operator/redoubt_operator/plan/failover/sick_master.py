@@ -7,6 +7,7 @@ symptom. In a pair, that traffic is also the only evidence that the replica's ow
 from typing import Final
 
 from redoubt_operator.model.actions import RecordEvent
+from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.plan.core.draft import WAITING_S, Blocker, Draft
 from redoubt_operator.plan.core.view import ClusterView, Server, Shard
 
@@ -27,7 +28,7 @@ def report_sick_master(shard: Shard, draft: Draft) -> None:
         f"Check the network and the storage of node {master.pod.node}. The master switches over, at most "
         "once in 10 minutes, if a replica is in sync and does not share the problem."
     )
-    draft.block(Blocker("MasterSick", evidence, hint, shard.index))
+    draft.block(Blocker(BlockerReason.MASTER_SICK, evidence, hint, shard.index))
 
 
 def handover_cause(server: Server) -> str:

@@ -8,6 +8,7 @@ master keeps its error, so the role cannot move back and forth.
 
 from typing import Final
 
+from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.condition_type import Condition
 from redoubt_operator.model.conditions import Ready
 from redoubt_operator.plan.core.draft import Blocker, Draft
@@ -20,8 +21,6 @@ from redoubt_operator.plan.failover.candidates import (
     switch_over,
 )
 
-DISK_FAILS: Final = "DiskRefusesWrites"
-SCRIPT_RUNS: Final = "ScriptBlocksServer"
 # The end of a script triggers no watch event.
 SCRIPT_CHECK_S: Final = 2.0
 # A volume with less free space counts as full. A candidate needs this much beyond its snapshot.
@@ -43,7 +42,14 @@ def leave_failed_disk(view: ClusterView, shard: Shard, draft: Draft) -> None:
     if candidate is None:
         hint = sentences(hint, _why_no_switchover(shard))
     draft.block(
-        Blocker(DISK_FAILS, evidence, hint, shard.index, is_transient=can_switch, is_stalling=not can_switch)
+        Blocker(
+            BlockerReason.DISK_REFUSES_WRITES,
+            evidence,
+            hint,
+            shard.index,
+            is_transient=can_switch,
+            needs_action=not can_switch,
+        )
     )
 
 
@@ -56,7 +62,7 @@ def report_busy_members(shard: Shard, draft: Draft) -> None:
                 "Wait, or send SCRIPT KILL or FUNCTION KILL to the Pod. If the script has already written, "
                 "only SHUTDOWN NOSAVE stops it."
             )
-            draft.block(Blocker(SCRIPT_RUNS, evidence, hint, shard.index))
+            draft.block(Blocker(BlockerReason.SCRIPT_BLOCKS_SERVER, evidence, hint, shard.index))
             draft.requeue(SCRIPT_CHECK_S)
 
 

@@ -16,6 +16,7 @@ from typing import Final
 
 from redoubt_operator.model import names
 from redoubt_operator.model.actions import CreateClaim, CreatePod, DeleteClaim
+from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.observation import Claim
 from redoubt_operator.plan.auth.passwords import is_record_ours
 from redoubt_operator.plan.core.deletion_hints import retained_volumes_hint
@@ -171,12 +172,11 @@ def create_missing_pods(
 def _storage_missing(shard: Shard) -> Blocker:
     volumes = [one.name for one in shard.unmounted]
     return Blocker(
-        "StorageMissing",
+        BlockerReason.STORAGE_MISSING,
         f"An earlier cluster with this name left {named('volume', volumes)}, but spec.storage is not set.",
         retained_volumes_hint(volumes),
         shard.index,
         is_transient=True,  # The garbage collector may be about to delete the volumes.
-        is_stalling=True,
     )
 
 
@@ -213,7 +213,7 @@ def remove_surplus_member(spec: ClusterSpec, view: ClusterView, shard: Shard, dr
     if victim is None:
         draft.block(
             Blocker(
-                "ReplicaNotRemoved",
+                BlockerReason.REPLICA_NOT_REMOVED,
                 f"Shard {shard.index} has {len(shard.staying)} members instead of {wanted}, but too few of "
                 "the remaining replicas are in sync to remove a member.",
                 "Wait for the replicas to catch up. If this persists, check their logs.",

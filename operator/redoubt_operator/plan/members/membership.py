@@ -12,6 +12,7 @@ from typing import Final
 
 from redoubt_operator.model import names
 from redoubt_operator.model.actions import AssignReplica, Forget, LabelPod, Meet
+from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.conditions import ReplicationHealthy, SlotsCovered
 from redoubt_operator.model.observation import MemberStatus, Phase, Role, Unknown
 from redoubt_operator.model.slots import SlotRange
@@ -86,7 +87,7 @@ def report_unjoined(view: ClusterView, shard: Shard, draft: Draft, now_s: float)
                 f"{names.PORT_CLIENT} and {names.PORT_BUS}. The operator retries automatically."
             )
             evidence = f"Pod {name} has not joined shard {shard.index}: {problem}."
-            draft.block(Blocker("MemberNotJoined", evidence, hint, shard.index))
+            draft.block(Blocker(BlockerReason.MEMBER_NOT_JOINED, evidence, hint, shard.index))
 
 
 def _join_problem(server: Server, status: MemberStatus, master: Server | None) -> str:

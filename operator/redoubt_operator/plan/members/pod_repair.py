@@ -15,6 +15,7 @@ volume_replacement.py handles the Pods that would fail again on the same volume.
 
 from typing import Final
 
+from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.conditions import ReplicationHealthy
 from redoubt_operator.model.container_failures import (
     BACK_OFF,
@@ -97,6 +98,25 @@ def stuck_reason(server: Server) -> str:
     return ""
 
 
+def is_overdue(server: Server, now_s: float) -> bool:
+    """Return whether a Pod with a `stuck_reason` has waited for longer than a healthy start does."""
+    wait_s = BlockerReason.POD_CANNOT_START.type.grace_s if _awaits_provisioning(server) else STUCK_S
+    return now_s - server.pod.created_at_s >= wait_s
+
+
+def is_booting(server: Server, now_s: float) -> bool:
+    """Return whether an unreachable server has just started, and may not have opened its port yet."""
+    started_at_s = server.pod.container.started_at_s
+    if server.state is not ServerState.UNREACHABLE or server.pod.is_ready or started_at_s is None:
+        return False
+    return now_s - started_at_s < BlockerReason.NOT_ANSWERING.type.grace_s
+
+
+def _awaits_provisioning(server: Server) -> bool:
+    """Return whether kube-scheduler waits for the Pod's new claim to appear or to be bound."""
+    return "persistentvolumeclaim" in server.pod.unschedulable.lower()
+
+
 def _delete_lost(view: ClusterView, server: Server, draft: Draft) -> None:
     """Force-delete a lost Pod, even if it is already terminating. No process is left to shut down."""
     pod, host = server.pod, view.host(server)
@@ -155,14 +175,17 @@ def _report_stuck(view: ClusterView, shard: Shard, server: Server, draft: Draft,
         hint = SIDECAR_HINT
     else:
         hint = "Check spec.image, access to the registry, and the objects that the Pod mounts."
+    # Kubernetes retries provisioning, attaching and mounting, and warns about each failed attempt.
+    is_retried = is_creating or (_awaits_provisioning(server) and not volume)
     draft.block(
         Blocker(
-            "PodCannotStart",
+            BlockerReason.POD_CANNOT_START,
             f"Pod {server.pod.name} {reason}",
             hint,
             server.shard,
-            is_transient=is_creating,  # The kubelet retries attaching and mounting.
-            is_stalling=not is_creating,
+            is_transient=is_retried,
+            since_s=server.pod.created_at_s,
+            needs_action=not is_creating and (not is_retried or is_overdue(server, now_s)),
         )
     )
 
@@ -187,7 +210,11 @@ def _has_unwanted_volume(view: ClusterView, shard: Shard, server: Server) -> boo
 def _report_sidecar(server: Server, draft: Draft) -> None:
     """Report a failing sidecar, which takes a healthy server out of its Services."""
     if server.pod.sidecar_problem and (reason := stuck_reason(server)):
-        draft.block(Blocker("SidecarFailing", f"Pod {server.pod.name} {reason}", SIDECAR_HINT, server.shard))
+        draft.block(
+            Blocker(
+                BlockerReason.SIDECAR_FAILING, f"Pod {server.pod.name} {reason}", SIDECAR_HINT, server.shard
+            )
+        )
 
 
 def _volume_warning(view: ClusterView, server: Server) -> str:
@@ -241,12 +268,11 @@ def _end_back_off(view: ClusterView, shard: Shard, server: Server, draft: Draft)
         return
     draft.block(
         Blocker(
-            "ContainerCrashes",
+            BlockerReason.CONTAINER_CRASHES,
             f"The container of Pod {server.pod.name} restarted "
             f"{counted(container.restart_count, 'time')}{ended}{failure_detail(view.seen, server.pod)}",
             _crash_hint(shard, server),
             server.shard,
-            is_stalling=True,
         )
     )
 
@@ -323,11 +349,13 @@ def _report_unreachable(view: ClusterView, shard: Shard, server: Server, draft: 
     found, where = _kubelet_diagnosis(view, server)
     draft.block(
         Blocker(
-            "NotAnswering",
+            BlockerReason.NOT_ANSWERING,
             f"Pod {server.pod.name} is running but unreachable ({server.answer.reason}). {found} "
             f"{describe_copies(shard)}",
             f"{where} {deletion_hint(shard, [server])}",
             server.shard,
+            is_transient=is_booting(server, now_s),
+            since_s=server.pod.container.started_at_s,
         )
     )
 
@@ -357,11 +385,10 @@ def _password_unknown(view: ClusterView, server: Server) -> Blocker:
         else f"Make the server reload the password from the Secret: `{run} sh -c 'kill -HUP 1'`."
     )
     return Blocker(
-        "PasswordUnknown",
+        BlockerReason.PASSWORD_UNKNOWN,
         f"Pod {name} rejects every password that the operator knows.",
         hint,
         server.shard,
-        is_stalling=True,
     )
 
 

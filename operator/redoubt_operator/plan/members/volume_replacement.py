@@ -16,6 +16,7 @@ from typing import Any, Final, NamedTuple
 
 from redoubt_operator.model import names
 from redoubt_operator.model.actions import DeleteClaim, PatchClaim, RecordEvent
+from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.container_failures import has_damaged_files, is_retrying_damaged_files, log_tail
 from redoubt_operator.model.observation import Claim
 from redoubt_operator.model.timestamps import rfc3339, seconds
@@ -26,7 +27,6 @@ from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Sh
 from redoubt_operator.plan.durability.blockers import has_proof
 from redoubt_operator.resource.spec import ClusterSpec, Reclaim
 
-VOLUME_UNUSABLE: Final = "VolumeUnusable"
 NODE_LOST: Final = "NodeLost"
 FILES_DAMAGED: Final = "FilesDamaged"
 # More replacements in one shard point to a cause that a new volume does not remove.
@@ -66,7 +66,7 @@ def replace_failed_volume(
     if obstacle := _obstacle(spec, view, shard, server, failure, now_s):
         hint = retirement_hint(server, master_with_all_data(shard), "To give up this volume")
         evidence = sentences(failure.evidence, obstacle)
-        draft.block(Blocker(VOLUME_UNUSABLE, evidence, hint, shard.index, is_stalling=True))
+        draft.block(Blocker(BlockerReason.VOLUME_UNUSABLE, evidence, hint, shard.index))
         draft.requeue(WAITING_S)
     elif is_retrying:
         return False  # Only the next exit proves that the files are still damaged.
@@ -142,7 +142,10 @@ def _damage(server: Server) -> Failure:
 
 def _is_reported(view: ClusterView, shard: Shard) -> bool:
     blockers = view.seen.status.get("blockers") or ()
-    return any((one.get("reason"), one.get("shard")) == (VOLUME_UNUSABLE, shard.index) for one in blockers)
+    return any(
+        (one.get("reason"), one.get("shard")) == (BlockerReason.VOLUME_UNUSABLE, shard.index)
+        for one in blockers
+    )
 
 
 def _obstacle(

@@ -19,6 +19,7 @@ from typing import Any, Final
 
 from redoubt_operator.model import names
 from redoubt_operator.model.actions import DeleteService, SetConfig
+from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.observation import Manifest, Unknown
 from redoubt_operator.model.timestamps import seconds
 from redoubt_operator.plan.core.draft import WAITING_S, Blocker, Draft, target
@@ -104,7 +105,7 @@ def advertise_external_addresses(spec: ClusterSpec, view: ClusterView, draft: Dr
         if wanted[EXTERNAL_PORT] != CLOSED and EXTERNAL_PORT not in config:
             draft.block(
                 Blocker(
-                    "CannotExpose",
+                    BlockerReason.CANNOT_EXPOSE,
                     f"The server image of Pod {server.pod.name} does not support {EXTERNAL_PORT}.",
                     "Set spec.image to a newer image. In-cluster clients are not affected.",
                 )
@@ -275,7 +276,7 @@ def _report_missing(expose: Expose, view: ClusterView, draft: Draft, now_s: floa
         ):
             draft.block(
                 Blocker(
-                    "NoExternalAddress",
+                    BlockerReason.NO_EXTERNAL_ADDRESS,
                     "A node has no ExternalIP, or the operator has no permission to read nodes.",
                     "Set spec.expose.nodeAddress to InternalIP if clients can reach that address, or set "
                     "spec.expose.type to LoadBalancer.",
@@ -291,7 +292,7 @@ def _report_missing(expose: Expose, view: ClusterView, draft: Draft, now_s: floa
         if now_s - (seconds(metadata.get("creationTimestamp")) or now_s) > LOAD_BALANCER_TIMEOUT_S:
             draft.block(
                 Blocker(
-                    "NoExternalAddress",
+                    BlockerReason.NO_EXTERNAL_ADDRESS,
                     f"Service {metadata['name']} has no load balancer address.",
                     f"Check the Events of the Service with `kubectl describe service {metadata['name']}`.",
                 )

@@ -8,6 +8,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
 from redoubt_operator.model import names
+from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.observation import ClusterMeta, Manifest, Unknown
 from redoubt_operator.plan.core.draft import WAITING_S, Blocker, Draft
 from redoubt_operator.plan.core.view import ClusterView
@@ -33,10 +34,10 @@ def reconcile_tls_routes(
     if live is None:
         draft.block(
             Blocker(
-                "CannotExpose",
+                BlockerReason.CANNOT_EXPOSE,
                 f"The Kubernetes API does not serve TLSRoute in {API}.",
                 "Install Gateway API 1.5 or later, or change spec.expose.type.",
-                is_stalling=True,
+                needs_action=True,
             )
         )
         return
@@ -46,7 +47,7 @@ def reconcile_tls_routes(
         if refusal := _rejection(route):
             draft.block(
                 Blocker(
-                    "NoExternalAddress",
+                    BlockerReason.NO_EXTERNAL_ADDRESS,
                     f"Gateway {gateway.name} did not accept TLSRoute {route['metadata']['name']}: {refusal}",
                     "Correct spec.expose.gateway, or allow routes from this namespace in the Gateway's "
                     "listener.",

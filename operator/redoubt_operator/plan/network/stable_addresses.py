@@ -13,6 +13,7 @@ from typing import Final
 
 from redoubt_operator.model import names
 from redoubt_operator.model.actions import SetConfig
+from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.observation import Manifest, Unknown
 from redoubt_operator.plan.core.draft import SOON_S, WAITING_S, Blocker, Draft, target
 from redoubt_operator.plan.core.view import ClusterView
@@ -22,7 +23,6 @@ from redoubt_operator.resource.directives import REDIRECT_PORT, STABLE_ADDRESSES
 from redoubt_operator.resource.spec import ClusterSpec
 from redoubt_operator.resource.topology import Topology
 
-UNAVAILABLE: Final = "NoStableAddress"
 # A kubelet updates mounted files within two minutes, and a server reloads its files every minute.
 CERTIFICATE_WAIT_S: Final = 180.0
 
@@ -176,7 +176,7 @@ def _is_blocked(view: ClusterView, addresses: Iterable[Address], draft: Draft) -
             hint = "Move the sidecar that uses this port. Until then, this Pod advertises Pod IPs."
         else:
             continue
-        draft.block(Blocker(UNAVAILABLE, evidence, hint))
+        draft.block(Blocker(BlockerReason.NO_STABLE_ADDRESS, evidence, hint))
         return True
     failed = {one.subject for one in view.seen.api_refusals}
     failed |= {f"{one.kind} {one.name}" for one in view.seen.foreign}
@@ -204,4 +204,4 @@ def _await_certificate(view: ClusterView, addresses: Iterable[Address], draft: D
         hint = (
             "Add the names of the stable addresses to the certificate (see docs/how-to/stable-addresses.md)."
         )
-        draft.block(Blocker(UNAVAILABLE, evidence, hint))
+        draft.block(Blocker(BlockerReason.NO_STABLE_ADDRESS, evidence, hint))

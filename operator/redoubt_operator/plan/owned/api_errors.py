@@ -7,6 +7,7 @@ hint adds where to fix the cause. The executor retries with back-off (act/backof
 from typing import Final
 
 from redoubt_operator.model import names
+from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.plan.core.draft import Blocker, Draft
 from redoubt_operator.plan.core.view import ClusterView
 
@@ -45,11 +46,10 @@ def report_api_errors(view: ClusterView, draft: Draft) -> None:
             hint = JOB_HINT
         draft.block(
             Blocker(
-                "RequestRefused",
+                BlockerReason.REQUEST_REFUSED,
                 f"The Kubernetes API rejected {one.subject}: {one.text}",
                 f"{hint} The operator retries automatically.",
                 one.shard,
-                is_stalling=True,
             )
         )
 

@@ -6,6 +6,7 @@ The operator never modifies such an object. Work that does not need the resource
 from typing import Final
 
 from redoubt_operator.model import names
+from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.observation import Observation
 from redoubt_operator.plan.core.draft import Blocker, Draft
 from redoubt_operator.plan.core.view import ClusterView
@@ -55,10 +56,10 @@ def report_name_conflicts(spec: ClusterSpec, view: ClusterView, draft: Draft) ->
             hint = "Keep the object. The operator adopts it, and logs the cause if the API rejects that."
         draft.block(
             Blocker(
-                "NameTaken",
+                BlockerReason.NAME_TAKEN,
                 f"{one.kind} {one.name} {one.owner}. {CONSEQUENCES[one.kind]}",
                 hint,
                 is_transient=one.is_leaving,
-                is_stalling=not one.is_leaving,
+                needs_action=not one.is_leaving,
             )
         )

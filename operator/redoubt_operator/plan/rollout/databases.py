@@ -8,6 +8,7 @@ that is too low loses no data, but stops the member. `topology_change.py` calls 
 from dataclasses import replace
 from typing import Final
 
+from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.observation import Member, Unknown
 from redoubt_operator.plan.core.draft import Blocker
 from redoubt_operator.resource.spec import ClusterSpec
@@ -39,7 +40,7 @@ def without_unsupported_databases(
     if CLUSTER_DATABASES not in spec.config or not is_old:
         return spec, None
     blocker = Blocker(
-        "DatabasesUnsupported",
+        BlockerReason.DATABASES_UNSUPPORTED,
         "spec.config sets cluster-databases, but the image of some members does not support the directive.",
         "Upgrade the image, or remove the directive. Until then, the operator does not apply the directive.",
     )
@@ -58,11 +59,10 @@ def with_databases_in_use(
     name, default = _DIRECTIVES[spec.topology]
     running = max(one.status.databases for one in members if not isinstance(one.status, Unknown))
     blocker = Blocker(
-        "DatabasesInUse",
+        BlockerReason.DATABASES_IN_USE,
         f"The directive {name} would be {count}, but database {highest} has keys.",
         f"Raise {name} in spec.config, move the keys with MOVE, or delete the keys. Until then, the members "
         f"keep {running} databases.",
-        is_stalling=True,
     )
     return _with_directive(spec, name, None if running == default else str(running)), blocker
 

@@ -15,6 +15,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any, Final
 
+from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.timestamps import rfc3339, seconds
 from redoubt_operator.plan.core.draft import WAITING_S, Blocker, Draft, pod_deletion
 from redoubt_operator.plan.core.messages import sentences
@@ -87,7 +88,7 @@ def pause_update(view: ClusterView, draft: Draft) -> None:
     hint = (
         f"Correct or revert the spec. The operator tries the update again at {view.update_pause['retryAt']}."
     )
-    draft.block(Blocker("RollHalted", view.update_pause["message"], hint, is_stalling=True))
+    draft.block(Blocker(BlockerReason.ROLL_HALTED, view.update_pause["message"], hint))
     draft.requeue(WAITING_S)
 
 

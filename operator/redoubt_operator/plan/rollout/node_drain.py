@@ -12,6 +12,7 @@ taint, which Kubernetes withholds while all nodes are unready.
 If the operator cannot read Nodes, only the switchover at SIGTERM remains, and `status.notes` says so.
 """
 
+from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.plan.core.draft import WAITING_S, Blocker, Draft
 from redoubt_operator.plan.core.view import INDEX_WAIT_S, ClusterView, Server
 from redoubt_operator.plan.failover.candidates import (
@@ -62,4 +63,4 @@ def _drain_waits(master: Server, state: str, building: list[Server]) -> Blocker:
             "The drain continues when a replica is in sync. Check that another node has capacity for the "
             "replica."
         )
-    return Blocker("DrainWaits", evidence, hint, master.shard, is_transient=not building)
+    return Blocker(BlockerReason.DRAIN_WAITS, evidence, hint, master.shard, is_transient=not building)

@@ -15,6 +15,7 @@ Until then, last_working_spec.py restores the shard's redundancy.
 from typing import Final
 
 from redoubt_operator.model import names
+from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.observation import Role, Unknown
 from redoubt_operator.plan.core.draft import SOON_S, WAITING_S, Blocker, Draft, pod_deletion
 from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Shard
@@ -31,7 +32,7 @@ from redoubt_operator.plan.members.member_count import (
     members_wanted,
     must_be_replaced,
 )
-from redoubt_operator.plan.members.pod_repair import STUCK_S, crash_reason, stuck_reason
+from redoubt_operator.plan.members.pod_repair import crash_reason, is_overdue, stuck_reason
 from redoubt_operator.plan.network.external_access import lacks_external_address
 from redoubt_operator.plan.owned.disruption_budgets import (
     allows_eviction,
@@ -157,7 +158,7 @@ def _wait_for_budget(view: ClusterView, shard: Shard, draft: Draft, now_s: float
         name = names.budget_name(view.seen.meta.name, shard.index)
         draft.block(
             Blocker(
-                "BudgetRefuses",
+                BlockerReason.BUDGET_REFUSES,
                 f"PodDisruptionBudget {name} allows no eviction, although all members of shard "
                 f"{shard.index} are in sync. {why_eviction_blocked(view, shard)}",
                 "Run `kubectl describe pod` to see why a Pod is not ready.",
@@ -220,7 +221,7 @@ def _halted_by(spec: ClusterSpec, view: ClusterView, now_s: float) -> tuple[Serv
                 continue
             age_s = now_s - one.pod.created_at_s
             if reason := stuck_reason(one):
-                return one, reason, age_s >= STUCK_S
+                return one, reason, is_overdue(one, now_s)
             if reason := crash_reason(view, one, now_s):
                 return one, reason, True
             if one.pod.is_sidecar_unready:  # As a master, this Pod would get no traffic from the Services.
@@ -244,12 +245,11 @@ def _sync_timeout_s(spec: ClusterSpec, shard: Shard) -> float:
 
 def _roll_halted(server: Server, reason: str) -> Blocker:
     return Blocker(
-        "RollHalted",
+        BlockerReason.ROLL_HALTED,
         f"Updated Pod {server.pod.name} {reason}",
         "Correct or revert the spec. The operator then replaces this Pod. No other Pod is updated until "
         "then.",
         server.shard,
-        is_stalling=True,
     )
 
 
@@ -260,7 +260,7 @@ def _roll_waits(view: ClusterView, shard: Shard, wanted: int, now_s: float) -> B
     slow += [one for one in lacking if one.is_staying and not is_outdated(view, one)]
     why = "".join(f" Pod {one.pod.name} {why_not_caught_up(shard, one)}." for one in lacking)
     return Blocker(
-        "RollWaits",
+        BlockerReason.ROLL_WAITS,
         f"Shard {shard.index} has {len(ready)} of {wanted - 1} replicas in sync.{why}",
         "The rolling update continues when all members are in sync.",
         shard.index,

@@ -12,6 +12,7 @@ from dataclasses import replace
 from typing import Any, Final
 
 from redoubt_operator.model.actions import RecordEvent
+from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.observation import ApiRefusal
 from redoubt_operator.model.timestamps import rfc3339, seconds
 from redoubt_operator.plan.core.draft import WAITING_S, Blocker, Draft, pod_deletion
@@ -68,7 +69,7 @@ def handle_surge_capacity(view: ClusterView, draft: Draft) -> None:
     draft.requeue(WAITING_S)
     if not surge.is_skipped:
         hint = "Add capacity, or wait until the rolling update continues without additional members."
-        draft.block(Blocker("SurgeWaits", surge.shortage, hint))
+        draft.block(Blocker(BlockerReason.SURGE_WAITS, surge.shortage, hint))
     elif not recorded_surge(view).get("skipped"):
         draft.actions.append(RecordEvent("Warning", "SurgeSkipped", surge_note(view)))
     else:

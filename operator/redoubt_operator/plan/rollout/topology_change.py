@@ -13,6 +13,7 @@ The server side is `cluster-protocol` (docs/concepts/topologies.md).
 
 from dataclasses import dataclass, replace
 
+from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.observation import Claim, Member, Observation, Unknown
 from redoubt_operator.plan.core.draft import Blocker
 from redoubt_operator.plan.core.messages import counted
@@ -77,12 +78,11 @@ def _leave_replicated(spec: ClusterSpec, members: tuple[Member, ...], *, has_lef
     if highest >= count or (further and count == 1):
         found = f"other databases hold {counted(further, 'key')}"
         blocker = Blocker(
-            "DatabasesInUse",
+            BlockerReason.DATABASES_IN_USE,
             f"spec.topology is Cluster, which has {counted(count, 'database')}, but "
             f"{f'database {highest} has keys' if highest >= count else found}.",
             "Raise cluster-databases in spec.config, move the keys with MOVE, or delete the keys. Until "
             "then, the topology stays Replicated.",
-            is_stalling=True,
         )
         return TopologyStep(stays, blocker)
     statuses = [one.status for one in members]
@@ -101,5 +101,8 @@ def _leave_replicated(spec: ClusterSpec, members: tuple[Member, ...], *, has_lef
 
 def _waits(spec: ClusterSpec, evidence: str, hint: str) -> Blocker:
     return Blocker(
-        "TopologyWaits", f"spec.topology is {spec.topology}, but {evidence}.", hint, is_transient=True
+        BlockerReason.TOPOLOGY_WAITS,
+        f"spec.topology is {spec.topology}, but {evidence}.",
+        hint,
+        is_transient=True,
     )

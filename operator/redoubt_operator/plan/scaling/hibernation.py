@@ -12,6 +12,7 @@ members/member_count.py and failover/promotion.py repair.
 from collections.abc import Iterable
 from typing import Final
 
+from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.condition_type import Condition
 from redoubt_operator.model.conditions import Hibernated, Ready, Reconciling
 from redoubt_operator.model.timestamps import rfc3339
@@ -39,17 +40,17 @@ def should_hibernate(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: 
     if lack:
         draft.block(
             Blocker(
-                "CannotHibernate",
+                BlockerReason.CANNOT_HIBERNATE,
                 f"{draft.hibernation_reason}, but {lack}. Hibernating would lose the data, so the cluster "
                 "keeps running.",
                 "Configure storage and persistence, or remove the hibernation settings from the spec.",
-                is_stalling=True,
+                needs_action=True,
             )
         )
     if not lack and view.pods_with_wrong_volume:
         draft.block(
             Blocker(
-                "CannotHibernate",
+                BlockerReason.CANNOT_HIBERNATE,
                 f"{draft.hibernation_reason}, but the data of "
                 f"{counted(len(view.pods_with_wrong_volume), 'Pod')} is not on the volumes of "
                 "spec.storage yet.",
@@ -71,7 +72,7 @@ def _awaits_proof(view: ClusterView, draft: Draft) -> bool:
     if waiting:
         evidence = f"{draft.hibernation_reason}, but writes are blocked in {named('shard', waiting)}."
         hint = "The cluster hibernates when every shard has a master with all acknowledged writes."
-        draft.block(Blocker("CannotHibernate", evidence, hint, is_transient=True))
+        draft.block(Blocker(BlockerReason.CANNOT_HIBERNATE, evidence, hint, is_transient=True))
     return bool(waiting)
 
 
@@ -88,7 +89,9 @@ def _awaits_repair(view: ClusterView, draft: Draft, now_s: float) -> bool:
             is_waiting = True
             evidence = f"{draft.hibernation_reason}, but no server is running on {named('volume', volumes)}."
             hint = f"{_repair_hint(shard)} The cluster keeps running until then."
-            draft.block(Blocker("CannotHibernate", evidence, hint, shard.index, is_transient=True))
+            draft.block(
+                Blocker(BlockerReason.CANNOT_HIBERNATE, evidence, hint, shard.index, is_transient=True)
+            )
     return is_waiting
 
 
@@ -172,7 +175,7 @@ def _stop(shard: Shard, draft: Draft) -> None:
 
 def _wait(shard: Shard, evidence: str, hint: str, draft: Draft) -> None:
     hint += f" Shard {shard.index} keeps running until its data is saved."
-    draft.block(Blocker("HibernationWaits", evidence, hint, shard.index, is_stalling=True))
+    draft.block(Blocker(BlockerReason.HIBERNATION_WAITS, evidence, hint, shard.index))
     draft.requeue(WAITING_S)
 
 

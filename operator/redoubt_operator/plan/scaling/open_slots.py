@@ -12,6 +12,7 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from redoubt_operator.model.actions import CloseSlot
+from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.timestamps import rfc3339, seconds
 from redoubt_operator.plan.core.draft import WAITING_S, Blocker, Draft, target
 from redoubt_operator.plan.core.messages import counted
@@ -80,7 +81,7 @@ def _close(view: ClusterView, server: Server, slots: list[tuple[int, bool]], dra
         draft.do(CloseSlot(target(server), slot, return_to, because, server.shard), WAITING_S)
     draft.block(
         Blocker(
-            "SlotsOpen",
+            BlockerReason.SLOTS_OPEN,
             f"Pod {server.pod.name} has {counted(len(slots), 'slot')} left in the migrating or importing "
             f"state, starting with slot {slots[0][0]}.",
             "The operator closes open slots automatically. If this persists, run `redis-cli --cluster "

@@ -18,6 +18,7 @@ from dataclasses import replace
 from typing import Any, Final
 
 from redoubt_operator.model.actions import CancelMoves, MigrateSlots, RecordEvent
+from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.names import ANNOTATION_REBALANCE
 from redoubt_operator.model.observation import SlotMigration, SlotStats, Unknown
 from redoubt_operator.model.slot_migrations import (
@@ -220,7 +221,7 @@ def _start_move(spec: ClusterSpec, view: ClusterView, move: PlannedMigration, dr
     if why_not:
         draft.block(
             Blocker(
-                "MoveWaits",
+                BlockerReason.MOVE_WAITS,
                 f"The migration of {move} cannot start. {why_not}",
                 "The migration starts automatically when this is resolved.",
                 move.source,
@@ -268,7 +269,7 @@ def _unseen(view: ClusterView) -> tuple[str, ...]:
 
 def _failure_blocker(move: PlannedMigration) -> Blocker:
     return Blocker(
-        "MoveFails",
+        BlockerReason.MOVE_FAILS,
         f"The migration of {move} failed {move.failures} times: {move.message}",
         "Check the logs of both masters and the network between them. The operator retries automatically.",
         move.source,
@@ -339,10 +340,9 @@ def _plan_moves(
             return _record_rebalance(view, journal, request, "Refused", full, draft, now_s)
         draft.block(
             Blocker(
-                "NoHeadroom",
+                BlockerReason.NO_HEADROOM,
                 full,
                 "Delete keys, raise the memory limit, or keep more shards.",
-                is_stalling=True,
             )
         )
         return journal
@@ -372,7 +372,7 @@ def _is_too_early(spec: ClusterSpec, view: ClusterView, draft: Draft) -> bool:
     if leaving and not view.is_complete:
         draft.block(
             Blocker(
-                "ScaleInWaits",
+                BlockerReason.SCALE_IN_WAITS,
                 f"Shard {leaving[-1].index} cannot be removed until the state of every member is known. "
                 f"{sentences(*_unseen(view))}",
                 unreachable_members_hint(view),

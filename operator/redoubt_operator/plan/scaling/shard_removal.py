@@ -13,6 +13,7 @@ from collections.abc import Sequence
 
 from redoubt_operator.model import names
 from redoubt_operator.model.actions import DeleteClaim, Forget, PatchClaim
+from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.observation import Phase, Role
 from redoubt_operator.model.slots import SLOTS
 from redoubt_operator.plan.core.deletion_hints import unreachable_members_hint
@@ -46,7 +47,7 @@ def _mark_for_removal(view: ClusterView, shard: Shard, draft: Draft) -> None:
     draft.requeue(WAITING_S)
     draft.block(
         Blocker(
-            "ScaleInWaits",
+            BlockerReason.SCALE_IN_WAITS,
             f"Shard {shard.index} has no slots but cannot be removed yet. {why_not}",
             unreachable_members_hint(view),
             shard.index,
@@ -131,7 +132,7 @@ def _removal_waits(
         f"Pod {one.pod.name} is unreachable and cannot receive CLUSTER FORGET." for one in unreachable
     ]
     return Blocker(
-        "ScaleInWaits",
+        BlockerReason.SCALE_IN_WAITS,
         f"Shard {shard.index} cannot be removed yet. {' '.join(reasons)}",
         unreachable_members_hint(view),
         shard.index,

@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from redoubt_operator.model.actions import RecordEvent
+from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.condition_type import Condition
 from redoubt_operator.model.conditions import PrimarySiteApplied, Ready, SitesLinked
 from redoubt_operator.model.names import ANNOTATION_RESYNC
@@ -52,44 +53,50 @@ _OVERRIDE: Final = f"To replace the data here, {_RESYNC}."
 # The blocker for each code of `site-problem`, without its evidence.
 _BLOCKERS: Final = {
     "Unreachable": Blocker(
-        "SiteUnreachable", "", "Check the other site, its addresses in spec.sites.members, and the CA."
+        BlockerReason.SITE_UNREACHABLE,
+        "",
+        "Check the other site, its addresses in spec.sites.members, and the CA.",
     ),
     "Refused": Blocker(
-        "SiteRefused",
+        BlockerReason.SITE_REFUSED,
         "",
         "Follow the evidence, or give the sites the same spec.sites.members, password and spec.shards.",
     ),
     "Misconfigured": Blocker(
-        "SiteMisconfigured", "", "Restore spec.sites.self. To rename a site, first remove spec.sites."
+        BlockerReason.SITE_MISCONFIGURED,
+        "",
+        "Restore spec.sites.self. To rename a site, first remove spec.sites.",
     ),
     "DifferentGroup": Blocker(
-        "SiteDifferentGroup",
+        BlockerReason.SITE_DIFFERENT_GROUP,
         "",
         f"Check spec.sites.members. {_COMPARE} At the site whose data you discard, make the other site "
         f"spec.sites.primary, and then {_RESYNC}.",
     ),
     "DifferentData": Blocker(
-        "SiteDifferentData",
+        BlockerReason.SITE_DIFFERENT_DATA,
         "",
         f"{_COMPARE} {_OVERRIDE} To keep the data here and replace the other site's data, force a promotion.",
     ),
     HELD_EMPTY: Blocker(
-        "SiteStandbyHasData",
+        BlockerReason.SITE_STANDBY_HAS_DATA,
         "",
         "To get the data back, run `kubectl redoubt promote CLUSTER --force` at that site. To continue "
         "without the data, run that command at this site.",
     ),
     "WaitingForShard": Blocker(
-        "SiteWaitingForShard", "", "Set spec.shards to the value of the primary site."
+        BlockerReason.SITE_WAITING_FOR_SHARD, "", "Set spec.shards to the value of the primary site."
     ),
     "SaveFailed": Blocker(
-        "SiteSaveFailed",
+        BlockerReason.SITE_SAVE_FAILED,
         "",
         "Delete the files in status.keptCopies, or raise spec.storage.size or the directive "
         f"diverged-file-max-size. Warning: a resync loses the writes that only this site has. {_OVERRIDE}",
     ),
     "SyncFailed": Blocker(
-        "SiteSyncFailed", "", "Give this site the image, spec.config and memory limit of the primary site."
+        BlockerReason.SITE_SYNC_FAILED,
+        "",
+        "Give this site the image, spec.config and memory limit of the primary site.",
     ),
 }
 
@@ -125,7 +132,7 @@ def report_site_problems(spec: ClusterSpec, view: ClusterView, draft: Draft, now
             if code == "Unreachable" and is_standby(spec, view):
                 hint += f" {_promotion_advice(view)}"
             hint = hint.replace("CLUSTER", view.seen.meta.name)
-            draft.block(replace(blocker, evidence=evidence, hint=hint, is_stalling=needs_person))
+            draft.block(replace(blocker, evidence=evidence, hint=hint))
 
 
 def _promotion_advice(view: ClusterView) -> str:

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from redoubt_operator.model.actions import JoinSite, LeaveSite, SetConfig
+from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.names import SITE_USER, ca_secret_name
 from redoubt_operator.model.observation import Certificates, Unknown
 from redoubt_operator.model.sites import SiteSecrets
@@ -25,7 +26,6 @@ from redoubt_operator.resource.spec import ClusterSpec
 from redoubt_operator.resource.tls import TlsMode
 
 CA: Final = "site-ca-cert"
-SECRET_UNUSABLE: Final = "SiteSecretUnusable"
 _CLEARED: Final = (("site-name", ""), ("site-members", ""), (PASSWORD, ""), (CA, ""))
 
 
@@ -77,7 +77,7 @@ def _redirect(sites: Sites, server: Server, draft: Draft) -> dict[str, str]:
         return {REDIRECT: "yes" if sites.redirect_clients else "no"}
     if sites.redirect_clients:
         evidence = "The image of some Pods does not support spec.sites.redirectClients."
-        draft.block(Blocker("RedirectUnsupported", evidence, "Set spec.image to a newer image."))
+        draft.block(Blocker(BlockerReason.REDIRECT_UNSUPPORTED, evidence, "Set spec.image to a newer image."))
     return {}
 
 
@@ -88,7 +88,7 @@ def _join(
     config, digest = _config(server), ""
     if credentials is not None and (error := _ca_error(view, server, credentials)):
         evidence = f"Pod {server.pod.name} rejects the CA of the other sites: {error}"
-        draft.block(Blocker(SECRET_UNUSABLE, evidence, "Correct spec.sites.caSecretName.", is_stalling=True))
+        draft.block(Blocker(BlockerReason.SITE_SECRET_UNUSABLE, evidence, "Correct spec.sites.caSecretName."))
     elif credentials is not None:
         wanted = {**wanted, CA: credentials.ca_bundle}
         digest = "" if config.get(PASSWORD) == credentials.password_digest else credentials.password_digest
@@ -116,7 +116,7 @@ def _credentials(spec: ClusterSpec, sites: Sites, view: ClusterView, draft: Draf
     if sites.ca_secret_name == ca_secret_name(view.seen.meta.name):
         evidence = f"Secret {sites.ca_secret_name} is reserved for this cluster's own CA."
         hint = "Choose another name in spec.sites.caSecretName, and leave that Secret unchanged."
-        draft.block(Blocker(SECRET_UNUSABLE, evidence, hint, is_stalling=True))
+        draft.block(Blocker(BlockerReason.SITE_SECRET_UNUSABLE, evidence, hint))
         return None
     for name, problem, key in (
         (
@@ -128,7 +128,7 @@ def _credentials(spec: ClusterSpec, sites: Sites, view: ClusterView, draft: Draf
     ):
         if problem:
             evidence = f"Secret {name} {problem}. Running members keep their credentials for the other sites."
-            draft.block(Blocker(SECRET_UNUSABLE, evidence, f"Store {key}.", is_stalling=True))
+            draft.block(Blocker(BlockerReason.SITE_SECRET_UNUSABLE, evidence, f"Store {key}."))
             return None
     if secrets.ca_bundle or spec.tls.mode is TlsMode.OFF:
         return _Credentials(secrets.password_digest, secrets.ca_bundle)
@@ -146,10 +146,10 @@ def _report_unsupported(view: ClusterView, draft: Draft) -> None:
     if older := [one.pod for one in unsupported_pods(view)]:
         draft.block(
             Blocker(
-                "SitesUnsupported",
+                BlockerReason.SITES_UNSUPPORTED,
                 f"The image of {named('Pod', [pod.name for pod in older])} does not support spec.sites.",
                 "Set spec.image to a newer image. Until then, these Pods accept writes as usual.",
-                is_stalling=any(pod.revision == view.revision for pod in older),
+                needs_action=any(pod.revision == view.revision for pod in older),
             )
         )
 

@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Final
 
+from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.condition_type import Condition
 from redoubt_operator.model.conditions import (
     ConfigApplied,
@@ -27,9 +28,7 @@ from redoubt_operator.plan.core.conditions import (
     ANNOTATION_ACKNOWLEDGE_LOSS,
     FOLLOWING,
     INVALID_SPEC,
-    MARKER_FOUND,
     RESTORING_S,
-    VOLUMES_INCOMPLETE,
     previous_condition,
     slots_covered,
 )
@@ -196,7 +195,7 @@ def _stalled(draft: Draft) -> Condition:
     stalling = next((one for one in draft.blockers if one.is_stalling), None)
     if stalling is None:
         return Stalled.NOT_BLOCKED("No manual action is required.")
-    return Stalled.relay("True", stalling.reason, sentences(stalling.evidence, stalling.hint))
+    return Stalled.relay("True", stalling.reason.value, sentences(stalling.evidence, stalling.hint))
 
 
 def _replication_healthy(spec: ClusterSpec, view: ClusterView) -> Condition:
@@ -216,7 +215,11 @@ def _restored(spec: ClusterSpec, draft: Draft) -> tuple[Condition, ...]:
     """Return the DataRestored condition if the cluster has `spec.bootstrap`."""
     if draft.restore is None or spec.bootstrap is None:
         return ()
-    if draft.restore.reason in (ADOPTED, VOLUMES_INCOMPLETE, MARKER_FOUND):
+    if draft.restore.reason in (
+        ADOPTED,
+        BlockerReason.VOLUMES_INCOMPLETE,
+        BlockerReason.BOOTSTRAP_MARKER_FOUND,
+    ):
         status = "True" if draft.restore.reason == ADOPTED else "False"
         return (DataRestored.relay(status, draft.restore.reason, draft.restore.message),)
     follows = spec.bootstrap.replica_of is not None

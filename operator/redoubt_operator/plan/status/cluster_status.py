@@ -10,6 +10,7 @@ from typing import Any, Final
 
 from redoubt_operator.model import names
 from redoubt_operator.model.actions import RecordEvent
+from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.condition_type import Condition
 from redoubt_operator.model.conditions import CONDITIONS, Ready, Reconciling, Stalled, Writable
 from redoubt_operator.model.observation import Observation
@@ -28,7 +29,6 @@ from redoubt_operator.plan.core.conditions import (
     previous_condition,
     render_conditions,
     slots_available,
-    unavailable_s,
 )
 from redoubt_operator.plan.core.draft import Blocker, Draft
 from redoubt_operator.plan.core.jobs import print_job_status
@@ -36,7 +36,6 @@ from redoubt_operator.plan.core.messages import abridged
 from redoubt_operator.plan.core.origin import copy_note, describe_identity
 from redoubt_operator.plan.core.view import ClusterView
 from redoubt_operator.plan.durability.report import durability_events, durability_states
-from redoubt_operator.plan.failover.promotion import COPIES_NOT_SEEN, STARTUP_S
 from redoubt_operator.plan.failover.tie_breaker import tie_breaker_note
 from redoubt_operator.plan.members.volume_replacement import replaced_volumes
 from redoubt_operator.plan.network.external_access import external_address
@@ -54,6 +53,12 @@ from redoubt_operator.plan.scaling.hibernation import (
     with_hibernation_conditions,
 )
 from redoubt_operator.plan.sites.report import describe_sites, site_conditions, site_events
+from redoubt_operator.plan.status.blocker_status import (
+    blocker_row,
+    headline,
+    outage_summary,
+    visible_blockers,
+)
 from redoubt_operator.plan.status.cache_status import describe_cache
 from redoubt_operator.plan.status.cluster_conditions import cluster_conditions
 from redoubt_operator.plan.status.events import status_events, warning_events
@@ -66,9 +71,6 @@ from redoubt_operator.resource.durability_mistakes import durability_warnings
 from redoubt_operator.resource.resource_mistakes import resource_warnings
 from redoubt_operator.resource.spec import ClusterSpec, InvalidSpec
 from redoubt_operator.resource.spec_in_effect import SpecOrigin
-
-TRANSIENT_S: Final = 5.0  # A transient blocker appears after the cluster has been unready this long.
-BLOCKERS_MAX: Final = 20
 
 NODES_UNREADABLE: Final = (
     "The operator cannot read Nodes. It detects lost nodes through their Pods, relies on the switchover at "
@@ -112,18 +114,18 @@ def build_status(
     )
     changed_s = seconds(str(seen.status.get("figuresChangedAt", "")))
     is_due = changed_s is None or now_s - changed_s >= METRICS_PERIOD_S
-    rows, is_newer = shard_rows(view, draft, durability_states(spec, view, draft), flipped, is_due)
+    rows, is_newer = shard_rows(view, draft, durability_states(spec, view, draft), flipped, is_due, now_s)
     for shard, row in zip(view.shards, rows, strict=True):
         if ledger := ledger_of(spec, view, shard, draft, now_s):
             row["copies"] = ledger
-    blockers = _visible_blockers(draft, seen, now_s)
+    blockers = visible_blockers(draft, seen, now_s)
 
     masters = sum(shard.master is not None for shard in view.shards)
     replicas = sum(len(shard.healthy_replicas) for shard in view.shards)
     status: dict[str, Any] = {
         "observedGeneration": seen.meta.generation,
         "phase": _phase(conditions, view, is_paused, seen),
-        "message": abridged(_summary(conditions, blockers, is_paused)),
+        "message": abridged(_summary(view, conditions, blockers, is_paused)),
         "topology": str(spec.topology),
         "currentShards": shards_present(view),
         # An HPA multiplies the load by the number of selected Pods, so select one Pod for each shard.
@@ -132,7 +134,7 @@ def build_status(
         "slots": slots_available(view),
         "conditions": render_conditions(conditions, seen, now_s),
         "shards": rows,
-        "blockers": [_blocker(one) for one in blockers],
+        "blockers": [blocker_row(one) for one in blockers],
     }
     status |= _moves(draft.journal or view.journal) | _restore(draft) | describe_archive(view, draft)
     if is_newer:
@@ -228,14 +230,14 @@ def report_invalid_spec(origin: SpecOrigin, draft: Draft) -> None:
     """Add the blocker of a cluster that runs its last valid spec."""
     if origin.faults:
         hint = "Correct the spec. Until then, the operator keeps running status.lastValidSpec."
-        draft.block(Blocker(INVALID_SPEC, "; ".join(origin.faults), hint, is_stalling=True))
+        draft.block(Blocker(BlockerReason.INVALID_SPEC, "; ".join(origin.faults), hint))
 
 
 def report_bad_references(spec: ClusterSpec, draft: Draft) -> None:
     """Add the blocker for malformed names. It must precede the blockers for the missing objects."""
     if spec.bad_references:
         hint = "Correct the name. A Secret must be in the namespace of the RedoubtCluster."
-        draft.block(Blocker("InvalidReference", "; ".join(spec.bad_references), hint, is_stalling=True))
+        draft.block(Blocker(BlockerReason.INVALID_REFERENCE, "; ".join(spec.bad_references), hint))
 
 
 def build_invalid_status(spec: InvalidSpec, seen: Observation, now_s: float) -> dict[str, Any]:
@@ -266,27 +268,6 @@ def build_invalid_status(spec: InvalidSpec, seen: Observation, now_s: float) -> 
     }
 
 
-def _visible_blockers(draft: Draft, seen: Observation, now_s: float) -> list[Blocker]:
-    """Return the blockers to show, without duplicates and without recent transient blockers."""
-    not_ready_s = unavailable_s(seen, now_s)
-    is_waking = seen.status.get("phase") in (HIBERNATING, HIBERNATED, WAKING) and not_ready_s < STARTUP_S
-    shown: list[Blocker] = []
-    for one in draft.blockers:
-        if is_waking and one.reason == COPIES_NOT_SEEN:
-            continue
-        if (not one.is_transient or not_ready_s >= TRANSIENT_S) and one not in shown:
-            shown.append(one)
-    shown.sort(key=lambda one: (not one.is_stalling, one.shard if one.shard is not None else -1))
-    return shown[:BLOCKERS_MAX]
-
-
-def _blocker(one: Blocker) -> dict[str, Any]:
-    row: dict[str, Any] = {"reason": one.reason, "evidence": one.evidence, "hint": one.hint}
-    if one.shard is not None:
-        row["shard"] = one.shard
-    return row
-
-
 def _phase(conditions: tuple[Condition, ...], view: ClusterView, is_paused: bool, seen: Observation) -> str:
     by_type = {one.type: one for one in conditions}
     if is_paused:
@@ -306,17 +287,19 @@ def _phase(conditions: tuple[Condition, ...], view: ClusterView, is_paused: bool
     return "Degraded"
 
 
-def _summary(conditions: tuple[Condition, ...], blockers: list[Blocker], is_paused: bool) -> str:
+def _summary(
+    view: ClusterView, conditions: tuple[Condition, ...], blockers: list[Blocker], is_paused: bool
+) -> str:
     by_type = {one.type: one for one in conditions}
     ready = by_type["Ready"]
     if is_paused:
         return f"Reconciliation is paused. {ready.message}"
-    if blockers and blockers[0].reason == INVALID_SPEC:
-        return blockers[0].evidence
+    if ready.reason not in (HIBERNATING, HIBERNATED) and (outage := outage_summary(view, blockers)):
+        return outage
     if (writes := by_type.get(Writable.name)) and writes.status == "False":
-        return " ".join([writes.message, *(f"{one.reason}: {one.evidence}" for one in blockers[:1])])
+        return " ".join([writes.message, *map(headline, blockers[:1])])
     if blockers:
-        return f"{blockers[0].reason}: {blockers[0].evidence}"
+        return headline(blockers[0])
     if by_type["DataLost"].status == "True":
         return f"Data was lost (see condition DataLost). {ready.message}"
     has_work = (

@@ -115,7 +115,7 @@ def _with_hint(blocker: Blocker) -> str:
 def _blockers(view: ClusterView, blockers: Sequence[Blocker]) -> list[RecordEvent]:
     known = {(one.get("reason"), one.get("shard")) for one in view.seen.status.get("blockers") or ()}
     return [
-        RecordEvent("Warning", one.reason, _with_hint(one), one.shard)
+        RecordEvent("Warning", one.reason.value, _with_hint(one), one.shard)
         for one in blockers
         if (one.reason, one.shard) not in known
     ]

@@ -17,6 +17,7 @@ from redoubt_operator.plan.copies.ledger import discarded_at
 from redoubt_operator.plan.core.draft import Draft
 from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Shard
 from redoubt_operator.plan.failover.sick_master import handover_cause
+from redoubt_operator.plan.members.pod_repair import is_booting
 from redoubt_operator.plan.status.search_status import indexed_percent
 
 METRICS_PERIOD_S: Final = 30.0
@@ -27,7 +28,12 @@ METRICS: Final = ("memory", "memoryUsed", "hitRate", "evictedPerSecond", "keys")
 
 
 def shard_rows(
-    view: ClusterView, draft: Draft, durability: Mapping[int, str], has_flipped: bool, is_due: bool
+    view: ClusterView,
+    draft: Draft,
+    durability: Mapping[int, str],
+    has_flipped: bool,
+    is_due: bool,
+    now_s: float,
 ) -> tuple[list[Any], bool]:
     """Return the rows, and whether their metrics are newer than in the previous status."""
     before = {
@@ -50,7 +56,7 @@ def shard_rows(
             kept = {name: old[name] for name in METRICS if name in old}
             shown = fresh[server.pod.name] if is_refreshed or not kept else kept
             is_newer = is_newer or shown != kept
-            members.append({**_member(shard, server, old), **shown})
+            members.append({**_member(shard, server, old, now_s), **shown})
         row = _row(shard, draft, masters.get(shard.index, ""))
         if shard.index in durability:
             row["durability"] = str(durability[shard.index])
@@ -134,9 +140,9 @@ def _shard_state(shard: Shard, draft: Draft) -> str:
     return "NoMaster" if shard.was_formed else "Forming"
 
 
-def _member(shard: Shard, server: Server, old: Mapping[str, Any]) -> dict[str, Any]:
+def _member(shard: Shard, server: Server, old: Mapping[str, Any], now_s: float) -> dict[str, Any]:
     pod = server.pod
-    member: dict[str, Any] = {"pod": pod.name, "state": _state(shard, server)}
+    member: dict[str, Any] = {"pod": pod.name, "state": _state(shard, server, now_s)}
     role = _role(shard, server)
     if role:
         member["role"] = role
@@ -169,12 +175,12 @@ def _role(shard: Shard, server: Server) -> str:
     return ""
 
 
-def _state(shard: Shard, server: Server) -> str:
+def _state(shard: Shard, server: Server, now_s: float) -> str:
     status = server.status
     if server.pod.is_terminating:
         return "Terminating"
     if status is None:
-        return server.state.value.capitalize()
+        return "Starting" if is_booting(server, now_s) else server.state.value.capitalize()
     if status.loading:
         return "Loading"
     if status.phase is not Phase.ASSIGNED:

@@ -12,6 +12,7 @@ from typing import Any, Final
 
 from redoubt_operator.model import names
 from redoubt_operator.model.actions import ApplyObject
+from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.custom_metadata import is_record_outdated, with_metadata
 from redoubt_operator.model.issuance import Issuance
 from redoubt_operator.model.observation import ClusterMeta, Manifest
@@ -45,7 +46,9 @@ def request_certificate(
     hint = f"Check {issuer.kind} {issuer.name}, or change spec.tls.issuerRef."
 
     def block(evidence: str, hint: str, *, is_stalling: bool = True) -> None:
-        blocker = Blocker("CertificateNotIssued", sentences(evidence, kept), hint, is_stalling=is_stalling)
+        blocker = Blocker(
+            BlockerReason.CERTIFICATE_NOT_ISSUED, sentences(evidence, kept), hint, needs_action=is_stalling
+        )
         draft.block(blocker)
         draft.requeue(RETRY_S)
 

@@ -16,6 +16,7 @@ from typing import Final
 
 from redoubt_operator.certificates.host_names import address_names, lacks_domain, lacks_names
 from redoubt_operator.model import names
+from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.certificate import Certificate, format_time
 from redoubt_operator.model.certificate_actions import RestoreCertificate, SignAuthority, StoreCertificate
 from redoubt_operator.model.condition_type import Condition
@@ -160,12 +161,12 @@ def _reconcile_provided(
     if name in (names.certificate_name(cluster), names.ca_secret_name(cluster)):
         fault = "is reserved for the operator"
     if given is None or fault:
-        draft.block(Blocker("CertificateUnusable", f"Secret {name} {fault}. {kept}", hint, is_stalling=True))
+        draft.block(Blocker(BlockerReason.CERTIFICATE_UNUSABLE, f"Secret {name} {fault}. {kept}", hint))
         return
     if given.lacks_root and (pod := _pod_that_needs_root(view)):
         evidence = f"Secret {name} has only an intermediate CA in ca.crt, but Pod {pod} needs the root CA."
         hint = f"Add the root CA to ca.crt, or run a server image with {PARTIAL_CHAIN} enabled."
-        draft.block(Blocker("CertificateUnusable", evidence, hint, is_stalling=True))
+        draft.block(Blocker(BlockerReason.CERTIFICATE_UNUSABLE, evidence, hint))
         return
     is_old = mounted is not None and mounted.digest != given.digest
     _rotate(given, mounted, draft, now_s, is_signed=False, is_old=is_old)

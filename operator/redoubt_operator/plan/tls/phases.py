@@ -24,6 +24,7 @@ from typing import Any
 
 from redoubt_operator.model import names
 from redoubt_operator.model.actions import SetConfig
+from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.observation import ContainerState, Observation, Pod, Unknown
 from redoubt_operator.plan.config.live_config import Difference
 from redoubt_operator.plan.core.draft import SOON_S, Blocker, Draft, target
@@ -136,9 +137,8 @@ def _recover_phase(tls: Tls, seen: Observation, pods: Sequence[Pod]) -> Phase | 
 
 def _refused(pod: Pod, text: str) -> Blocker:
     return Blocker(
-        "TLSRefused",
+        BlockerReason.TLS_REFUSED,
         f"Pod {pod.name} rejected the TLS configuration: {text}",
         f"Check the server log with `kubectl logs {pod.name}`. The operator retries automatically.",
         pod.shard,
-        is_stalling=True,
     )

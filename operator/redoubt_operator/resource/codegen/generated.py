@@ -7,6 +7,7 @@
     charts/redoubt-operator/files/dashboards/              Grafana dashboards, from dashboards/
     charts/redoubt-cluster/values.schema.json              the spec as a schema for chart values
     docs/reference/api*.md                                 the API reference
+    docs/reference/blockers.md                             the blockers, from model/blockers.py
 
 tests/charts checks that the files are current. The chart's schema omits CEL rules and Kubernetes extensions,
 which the API server enforces. Unlike the CRD, the chart's schema forbids unknown fields, so a misspelled
@@ -25,6 +26,7 @@ from redoubt_operator.dashboards.member import member
 from redoubt_operator.model import names
 from redoubt_operator.resource.codegen.api_reference import backup_reference, reference, user_reference
 from redoubt_operator.resource.codegen.backup_crds import print_backup_crds
+from redoubt_operator.resource.codegen.blocker_reference import blocker_reference
 from redoubt_operator.resource.codegen.crd import NAME_MAX, Schema, print_crd, spec_schema
 from redoubt_operator.resource.codegen.resource_schema import OPEN
 from redoubt_operator.resource.codegen.user_crd import print_user_crd
@@ -64,6 +66,7 @@ def generated(root: Path) -> dict[Path, str]:
         root / "docs/reference/api.md": reference(),
         root / "docs/reference/api-backups.md": backup_reference(),
         root / "docs/reference/api-users.md": user_reference(),
+        root / "docs/reference/blockers.md": blocker_reference(),
         **dashboards,
     }
 

@@ -136,6 +136,7 @@ def test_hints_distinguish_a_hung_server_a_failed_node_and_a_network_fault():
     assert "The kubelet reports the Pod as ready." in blocker["evidence"]
     assert blocker["hint"].startswith("Check the NetworkPolicies")
     host.server.phase = Phase.RESUMING
+    world.now_s += 30  # Until then, the server may be starting.
     world.reconcile()
     assert hints(world)["NotAnswering"]["hint"].startswith(
         "Check the server log with `kubectl logs demo-0-0`"

@@ -69,7 +69,7 @@ def test_a_start_blocker_quotes_warnings_about_the_pod_or_its_claim():
     host = world.hosts["demo-0-1"]
     host.server, host.down_for = None, 10**6
     creating = Container(ContainerState.WAITING, "ContainerCreating")
-    host.pod = replace(host.pod, container=creating, created_at_s=world.now_s - 10)
+    host.pod = replace(host.pod, container=creating, created_at_s=world.now_s - 60)
     world.warnings = {host.pod.uid: 'MountVolume.SetUp failed: secret "certificates" not found'}
     for _ in range(2):
         world.reconcile()

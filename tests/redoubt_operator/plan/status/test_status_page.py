@@ -1,4 +1,4 @@
-"""docs/reference/status.md lists every blocker, condition and reason in the code."""
+"""The reference lists every blocker, condition and reason in the code."""
 
 from __future__ import annotations
 
@@ -9,6 +9,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from redoubt_operator import plan
+from redoubt_operator.model.blocker_type import Stalls
+from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.conditions import CONDITIONS
 
 PAGE = (Path(__file__).resolve().parents[4] / "docs" / "reference/status.md").read_text()
@@ -30,14 +32,21 @@ def arguments(function: str, position: int) -> Iterator[ast.expr | str]:
                         yield constants.get(ast.unparse(one), one)
 
 
-def test_the_blocker_tables_list_exactly_the_blockers_of_the_planner() -> None:
-    found = [*arguments("Blocker", 0), *arguments("_block", 1)]
-    # adoption._block passes its argument on. Any other computed reason would escape this test.
-    assert [ast.unparse(one) for one in found if not isinstance(one, str)] == ["reason"]
-    section = PAGE.partition("\n## Blockers\n")[2].partition("\n## ")[0]
-    listed = re.findall(r"^\| `(\w+)` \|", section, re.MULTILINE)
-    assert "RestoreFailed" in listed
-    assert sorted(listed) == sorted({one for one in found if isinstance(one, str)})
+def test_every_declared_blocker_has_a_rule() -> None:
+    source = "".join(path.read_text() for path in Path(plan.__file__).parent.rglob("*.py"))
+    assert set(re.findall(r"BlockerReason\.(\w+)", source)) == {one.name for one in BlockerReason}
+
+
+def test_the_rules_agree_with_the_declared_grace_periods_and_stalls() -> None:
+    options: dict[str, set[str | None]] = {one.name: set() for one in BlockerReason}
+    for path in Path(plan.__file__).parent.rglob("*.py"):
+        for call in ast.walk(ast.parse(path.read_text())):
+            is_blocker = isinstance(call, ast.Call) and getattr(call.func, "id", "") == "Blocker"
+            if is_blocker and isinstance(call.args[0], ast.Attribute):
+                options[call.args[0].attr] |= {one.arg for one in call.keywords}
+    assert {name: ("is_transient" in used, "needs_action" in used) for name, used in options.items()} == {
+        one.name: (one.type.grace_s > 0, one.type.stalls is Stalls.SOMETIMES) for one in BlockerReason
+    }
 
 
 def test_every_condition_and_reason_is_on_the_page() -> None:
