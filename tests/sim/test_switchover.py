@@ -200,7 +200,9 @@ def test_late_votes_for_a_frozen_candidate_lose_no_write(seed: int) -> None:
     order(shards, replica, b"CLUSTER", b"FAILOVER")
     shards.world.run_until(lambda: election.phase == ASKING, 1_000, "votes are asked for")
     shards.world.freeze(replica)
-    shards.world.run(7_000)  # the master resumes by itself
+    shards.world.run(7_000)
+    assert not shards.write_at(master, 0)  # it has voted, so the candidate may have won
+    shards.world.run(4_000)  # the master resumes by itself
     assert shards.write_at(master, 0)
     begun = writers(shards)
     shards.world.thaw(replica)
