@@ -11,6 +11,7 @@ from typing import Any, Final
 from weakref import WeakKeyDictionary
 
 from redoubt.runtime.tls import openssl
+from redoubt.runtime.tls.context import TlsError
 
 # For each context that trusts other sites: its own CAs, and those of the other sites.
 _AUTHORITIES: Final[WeakKeyDictionary[ssl.SSLContext, tuple[set[bytes], set[bytes]]]] = WeakKeyDictionary()
@@ -22,7 +23,13 @@ def admit_sites(for_clients: ssl.SSLContext, for_sites: ssl.SSLContext) -> None:
     foreign = set(for_sites.get_ca_certs(binary_form=True)) - own
     if foreign and for_clients.verify_mode != ssl.CERT_NONE:
         for_clients.load_verify_locations(cadata=b"".join(sorted(foreign)))
-        openssl.forget_sessions(for_clients)  # A resumed session has no chain that shows its CA.
+        try:
+            openssl.forget_sessions(for_clients)  # A resumed session has no chain that shows its CA.
+        except (AttributeError, OSError) as error:
+            raise TlsError(
+                "site-ca-cert-file with client certificates needs a Python that exposes its OpenSSL library, "
+                f"such as a distribution's: {error}"
+            ) from None
         _AUTHORITIES[for_clients] = (own, foreign)
 
 
