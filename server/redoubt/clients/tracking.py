@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from redoubt.command_table.declare import READONLY, SKIP_MONITOR, Row, keys_of
+from redoubt.command_table.declare import READONLY, SKIP_MONITOR, WRITE, Row, keys_of
 from redoubt.command_table.gates import GATE_TRACKING
 from redoubt.data.keyspace.listener import KeyListener
 from redoubt.hooks.memory import UNCHECKED_BYTES, MemoryHolder
@@ -196,6 +196,9 @@ def _invalidate(state: ServerState, key: bytes) -> None:
             continue
         if not (mode.ignores_own and ctx is state.current):
             _send_invalidation(ctx, [key])
+        elif ctx.row is not None and not ctx.row.flags & WRITE:
+            # The client's own read found the key or a field expired. The client caches that reply.
+            state.tracking.readers.add(key, reader)
 
 
 def _send_invalidation(ctx: Session, keys: Reply) -> None:

@@ -57,6 +57,16 @@ def test_an_own_write_is_invalidated_after_its_reply_unless_noloop() -> None:
     assert client.replies() == [OK]
 
 
+def test_noloop_tracks_a_read_that_finds_an_expired_key_or_field() -> None:
+    harness = Harness()
+    client, other = tracker(harness, "NOLOOP"), harness.connect()
+    other.pipeline("SET k old PX 1", "HSET h a 1 b 2", "HPEXPIRE h 1 FIELDS 1 b")
+    harness.now_ms += 2  # No tick removes them first.
+    assert client.pipeline("GET k", "HMGET h a b") == [None, [b"1", None]]
+    other.pipeline("SET k new", "HSET h a 3")
+    assert client.replies() == [invalidated(b"k"), invalidated(b"h")]
+
+
 def test_keys_that_a_script_reads_are_tracked_for_its_caller() -> None:
     harness = Harness()
     client, other = tracker(harness), harness.connect()
