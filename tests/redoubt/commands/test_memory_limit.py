@@ -51,6 +51,28 @@ def test_a_consumer_reads_its_history_however_much_is_pending_for_others() -> No
     assert reply == [[b"s", [[b"0-1", [b"n", b"0" * 2000]]]]]
 
 
+@pytest.mark.parametrize(("entry_bytes", "fits"), [(10, True), (2000, False)])
+@pytest.mark.parametrize(
+    "request_text",
+    [
+        "XREADGROUP GROUP new c STREAMS s >",
+        "XREADGROUP GROUP old c STREAMS s 0",
+        "XREADGROUP GROUP old d CLAIM 0 STREAMS s >",
+        "XAUTOCLAIM s old d 0 0 COUNT 5000",
+        "XCLAIM s old d 0 " + " ".join(f"{number}-1" for number in range(ENTRY_COUNT)),
+    ],
+    ids=["new", "history", "claim", "xautoclaim", "xclaim"],
+)
+def test_only_the_real_size_of_a_delivery_refuses_it(request_text: str, entry_bytes: int, fits: bool) -> None:
+    client = Harness().connect()
+    client.pipeline(*[f"XADD s {number}-1 n {'x' * entry_bytes}" for number in range(ENTRY_COUNT)])
+    client.pipeline("XGROUP CREATE s new 0", "XGROUP CREATE s old 0", "XREADGROUP GROUP old c STREAMS s >")
+    client.ask("XADD", "s", "*", "n", b"x" * 100_000)
+    limit_memory(client.harness, spare_bytes=MIB)
+    reply = client.ask(*request_text.split())
+    assert repr(reply).count("b'n'") >= ENTRY_COUNT if fits else names_the_limit(reply)
+
+
 @pytest.mark.parametrize("name", ["GET", "GETDEL"])
 def test_a_stored_value_is_returned_without_room_for_a_copy(name: str) -> None:
     harness, value = Harness(), b"x" * (9 * MIB)

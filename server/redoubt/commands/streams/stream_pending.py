@@ -40,9 +40,11 @@ from redoubt.commands.streams.stream_group import add_consumer
 from redoubt.commands.streams.stream_propagation import StreamEffects
 from redoubt.commands.streams.stream_reply import (
     CLAIM_BYTES,
+    admit_by_estimate,
     entry_bytes,
+    measure_entry,
+    measure_pending,
     pending_portions,
-    require_entries,
 )
 from redoubt.data.encodings.stream_id import ID_MAX
 from redoubt.data.types.stream import Stream
@@ -232,7 +234,8 @@ def xclaim(ctx: Session, argv: list[bytes]) -> Reply:
     idle_ms_min = max(integer(argv[4], b"ERR Invalid min-idle-time argument for XCLAIM"), 0)
     now_ms = ctx.state.unix_ms()
     options = ClaimOptions(argv, now_ms)
-    _require_claims(ctx, stream, len(options.ids), options.just_ids)
+    if not _admit_claims(ctx, stream, len(options.ids), options.just_ids):
+        ctx.require_growth(sum([measure_entry(stream, one) + CLAIM_BYTES for one in options.ids]))
     claim = Claim(ctx, argv, stream, group, options.just_ids)
     is_ahead = options.last_id > group.last_id
     if is_ahead:
@@ -279,7 +282,9 @@ def xautoclaim(ctx: Session, argv: list[bytes]) -> Reply:
         else:
             raise arguments.syntax_error()
     stream, group = group_of(ctx, argv[1], argv[2])
-    _require_claims(ctx, stream, min(count, group.pending.total), just_ids)
+    if not _admit_claims(ctx, stream, min(count, group.pending.total), just_ids):
+        idle = pending_portions(group.pending, start, ID_MAX, count, ctx.state.unix_ms(), idle_ms_min)
+        ctx.require_growth(measure_pending(stream, idle, CLAIM_BYTES))
     claim = Claim(ctx, argv, stream, group, just_ids)
     deleted: list[Reply] = []
     next_id = _claim_idle(claim, start, count, idle_ms_min, deleted)
@@ -287,11 +292,12 @@ def xautoclaim(ctx: Session, argv: list[bytes]) -> Reply:
     return [id_text(next_id), claim.replies.as_array(), deleted]
 
 
-def _require_claims(ctx: Session, stream: Stream, count: int, just_ids: bool) -> None:
+def _admit_claims(ctx: Session, stream: Stream, count: int, just_ids: bool) -> bool:
+    """Return False if the caller must measure the entries."""
     if just_ids:
         ctx.require_growth(count * CLAIM_BYTES)
-    else:
-        require_entries(ctx, stream, count, CLAIM_BYTES)
+        return True
+    return admit_by_estimate(ctx, stream, count, CLAIM_BYTES)
 
 
 def _claim_idle(claim: Claim, start: int, count: int, idle_ms_min: int, deleted: list[Reply]) -> int:

@@ -33,11 +33,13 @@ from redoubt.commands.streams.stream_group import add_consumer
 from redoubt.commands.streams.stream_propagation import StreamEffects
 from redoubt.commands.streams.stream_reply import (
     CLAIM_BYTES,
+    admit_by_estimate,
     entries_reply,
     entry_bytes,
+    measure_pending,
+    measure_range,
     pending_portions,
     portion_count,
-    require_entries,
 )
 from redoubt.commands.timeouts import deadline_of_ms
 from redoubt.data.encodings.stream_id import ID_MAX
@@ -156,7 +158,26 @@ class StreamRead:
             if stream.last_id > group.last_id:
                 count += stream.lag_of(group) or stream.count_from_node_of(group.last_id, self.count)
         extra_bytes = PENDING_BYTES + CLAIM_BYTES if word == b">" and not self.is_noack else 0
-        require_entries(ctx, stream, min(count, self.count or count), extra_bytes)
+        count = min(count, self.count or count)
+        if admit_by_estimate(ctx, stream, count, extra_bytes):
+            return
+        if word == b">":
+            ctx.require_growth(self._measure_new(ctx, stream, group, count, extra_bytes))
+        else:
+            own = group.consumers[self.consumer_name].pending
+            history = pending_portions(own, strict_id(word) + 1, ID_MAX, count)
+            ctx.require_growth(measure_pending(stream, history, 0))
+
+    def _measure_new(self, ctx: Session, stream: Stream, group: Group, count: int, extra_bytes: int) -> int:
+        """Return the size of the new entries, and of the idle entries that CLAIM adds."""
+        size_bytes = measure_range(stream, group.last_id + 1, count, extra_bytes)
+        if 0 <= self.claim_idle_ms <= ctx.state.unix_ms():
+            last = time_key(ctx.state.unix_ms() - self.claim_idle_ms, ID_MAX)
+            for index in group.claim_order():
+                if index.total:
+                    idle = pending_portions(index, index.first(), last, count)
+                    size_bytes += measure_pending(stream, idle, CLAIM_BYTES)
+        return size_bytes
 
     def attempt(self, ctx: Session) -> Reply:
         """Return the available entries, or NO_REPLY if there are none."""
