@@ -55,6 +55,7 @@ __all__ = [
     "CONTAINERS",
     "DELETE",
     "DENYOOM",
+    "DRAINS",
     "FAST",
     "FLAG_NAMES",
     "GENERIC",
@@ -151,6 +152,7 @@ SUBSCRIBED: Final = 1 << 26  # allowed for a RESP2 client in subscriber mode
 STOPS_ON_DISK_ERROR: Final = 1 << 27  # rejected like a write after a failed save, so PING shows the error
 ROUTED_BY_CURSOR: Final = 1 << 28  # the first argument is routed like a key, unless it is the cursor 0
 POPS: Final = 1 << 29  # takes an element for the client, so a departed client must not run it late
+DRAINS: Final = 1 << 30  # DENYOOM, but a consumer needs it to free memory, so it may exceed maxmemory
 
 FLAG_NAMES: Final = {
     WRITE: "write", READONLY: "readonly", DENYOOM: "denyoom", MODULE: "module", ADMIN: "admin",

@@ -16,6 +16,7 @@ from redoubt.command_table.declare import (
     ADMIN,
     BLOCKING,
     DENYOOM,
+    DRAINS,
     MAY_REPLICATE,
     NO_MULTI,
     POPS,
@@ -113,9 +114,10 @@ def admit(ctx: Session, row: Row, argv: list[bytes]) -> Reply:
         flags = row.find_flags(ctx, row, argv)
         gates |= ctx.gates & gates_of_flags(flags)
     if not flags & UNQUEUED:
-        # Queueing any command takes memory.
+        # Queueing any command takes memory, but a transaction of deletions frees more.
         gates |= ctx.gates & GATE_MEMORY
-        flags |= DENYOOM
+        if not flags & DENYOOM:
+            flags |= DENYOOM | DRAINS
     reply = admit_as(ctx, row, argv, gates & ~GATE_HELD, flags)
     if reply is None and not row.flags & UNQUEUED:
         return enqueue(ctx, row, argv, transaction)
@@ -255,7 +257,12 @@ def admit_asking(ctx: Session, row: Row, argv: list[bytes]) -> Reply:
 
 def write_refusal(ctx: Session, gates: int, flags: int) -> ErrorReply | None:
     """Check the conditions that stop writes: maxmemory, disk errors, min-replicas and the replica role."""
-    if gates & GATE_MEMORY and flags & DENYOOM and not ctx.state.maintenance.has_room():
+    if (
+        gates & GATE_MEMORY
+        and flags & DENYOOM
+        and not ctx.state.maintenance.has_room()
+        and not may_drain(ctx.state, flags)
+    ):
         return memory_refusal(ctx.state)
     if gates & GATE_OVERFULL:
         return ErrorReply(ctx.state.memory.refusal("the command").text)
@@ -267,6 +274,11 @@ def write_refusal(ctx: Session, gates: int, flags: int) -> ErrorReply | None:
     if gates & GATE_REPLICA:
         return READ_ONLY
     return None
+
+
+def may_drain(state: ServerState, flags: int) -> bool:
+    """Return whether a consumer's command may run although the dataset is full."""
+    return flags & DRAINS != 0 and state.maintenance.has_room_to_drain()
 
 
 def memory_refusal(state: ServerState) -> ErrorReply:

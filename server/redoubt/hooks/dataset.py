@@ -33,6 +33,10 @@ class MaintenanceHook:
         """Evict keys if maxmemory is exceeded. Return False if the command must be refused."""
         return True
 
+    def has_room_to_drain(self) -> bool:
+        """Return whether a command with the flag DRAINS may run although `has_room` is False."""
+        return True
+
     def expire_fields(
         self, keyspace: Keyspace, key: bytes, found: Hash, now_ms: int, named: list[bytes]
     ) -> bool:

@@ -53,6 +53,8 @@ DATABASES_PER_WRITE: Final = 32
 NEAR_SHARE: Final = 32
 # Writers have outrun expiry if the keys with a TTL grow by this fraction (1/N) while expiry is behind.
 OUTRUN_SHARE: Final = 8
+# Consumers may exceed maxmemory by this fraction (1/N), because a job takes memory before it frees its own.
+DRAIN_SHARE: Final = 16
 
 
 class Maintenance(MaintenanceHook):
@@ -136,6 +138,11 @@ class Maintenance(MaintenanceHook):
             ):
                 return True
         return self.make_room(self.state.now_ms, is_for_command=True)
+
+    def has_room_to_drain(self) -> bool:
+        limit_bytes = self.evictor.limit_bytes
+        is_near = self.evictor.counted_bytes() <= limit_bytes + limit_bytes // DRAIN_SHARE
+        return is_near and self.state.memory.can_begin_unit()
 
     def _may_skip_check(self) -> bool:
         """Return whether the dataset was far below the hard limit's allowance a few writes ago."""

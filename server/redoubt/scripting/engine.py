@@ -47,7 +47,7 @@ from redoubt.command_table.gates import (
 )
 from redoubt.data.encodings.integers import parse_integer
 from redoubt.dispatch import atomic_unit
-from redoubt.dispatch.admission import DISK, MASTER_DOWN, NO_REPLICAS, READ_ONLY, memory_refusal
+from redoubt.dispatch.admission import DISK, MASTER_DOWN, NO_REPLICAS, READ_ONLY, may_drain, memory_refusal
 from redoubt.hooks.memory import UNLIMITED_BYTES
 from redoubt.resp.replies import NO_REPLY, CommandError, ErrorReply, Reply
 from redoubt.resp.requests import RequestParser
@@ -286,7 +286,7 @@ class ScriptEngine:
             if gates & GATE_MIN_REPLICAS:
                 return NO_REPLICAS
         if run.is_out_of_memory and not run.has_written and not run.flags & FLAG_ALLOW_OOM:
-            if flags & DENYOOM:
+            if flags & DENYOOM and not may_drain(self.state, flags):
                 return memory_refusal(self.state)
             # As in Redis, a script that begins with a deletion may then write beyond maxmemory. Once such
             # scripts have filled the memory, each further one would be stopped halfway.
