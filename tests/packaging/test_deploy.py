@@ -26,6 +26,8 @@ case $call in
   *current-context) echo "${CURRENT:-staging}" ;;
   *release-name*) echo "$HELM_RELEASE" ;;
   *labels.minikube*) echo "$PROFILES" ;;
+  *containerRuntimeVersion*) echo "vm ${RUNTIME:-docker}://28.0" ;;
+  "docker info --format {{.Name}}") echo "${ENGINE:-vm}" ;;
   *nodeInfo.architecture*) echo "${NODES:-amd64 amd64}" ;;
   *"apply -k"*) "$KUBECTL" kustomize "${@: -1}" >"$WORK/applied" ;;
   *"apply -f"*) echo redoubtcluster.redoubt.dev/demo ;;
@@ -77,6 +79,17 @@ def test_deploy_installs_the_images_that_it_pushed(tmp_path: Path, words: list[s
 def test_deploy_loads_the_images_into_a_local_cluster(tmp_path: Path, words: list[str], loader: str) -> None:
     done, calls = make(tmp_path, "deploy", *words)
     assert (done.returncode, calls.count(loader)) == (0, 2)
+    assert applied_images(tmp_path) == re.findall(r"--tag (\S+)", calls)
+    assert applied_images(tmp_path) == re.findall(r"(?:docker save|buildah push).*/library/(\S+)", calls)
+
+
+@pytest.mark.parametrize("context", ["docker-desktop", "orbstack", "colima"])
+def test_deploy_needs_no_registry_if_the_node_shares_the_engine(tmp_path: Path, context: str) -> None:
+    for other in ("RUNTIME=containerd", "ENGINE=elsewhere"):
+        done, calls = make(tmp_path, "deploy", f"CURRENT={context}", other)
+        assert "does not use the current Docker engine" in done.stderr and "--tag" not in calls
+    done, calls = make(tmp_path, "deploy", f"CURRENT={context}")
+    assert done.returncode == 0
     assert applied_images(tmp_path) == re.findall(r"--tag (\S+)", calls)
 
 
