@@ -124,3 +124,9 @@ def test_documented_tests_exist() -> None:
     tests = {name for path in tracked(".py") for name in DEFINED.findall((ROOT / path).read_text())}
     named = {(str(page), name) for page in PAGES for name in TEST.findall((ROOT / page).read_text())}
     assert sorted(one for one in named if one[1] not in tests) == []
+
+
+def test_the_index_lists_every_decision() -> None:
+    folder = ROOT / "docs/decisions"
+    index = (folder / "index.md").read_text()
+    assert [one.name for one in folder.glob("0*.md") if f"({one.name})" not in index] == []
