@@ -120,6 +120,21 @@ def test_a_former_master_sends_its_plain_clients_away_and_keeps_its_operator(see
     assert lost(shards, writers) == []
 
 
+def test_a_demotion_closes_no_client_between_its_handshake_and_its_first_command() -> None:
+    shards, _ = begin(0, 1, 0)
+    before = shards.master_of(0)
+    clients = writer, _ = shards.world.connect(before), shards.world.connect(before)
+    for client in clients:
+        shards.world.send(client, b"SELECT 5\r\n")
+    shards.world.run(10)
+    shards.must(before, "REDOUBT", "HANDOVER")
+    shards.world.run(50)
+    assert shards.master_of(0) != before and not any(one.is_closed for one in clients)
+    shards.world.send(writer, b"SET late x\r\n")
+    shards.world.run(2_000)
+    assert [(one.is_closed, one.inbox) for one in clients] == [(True, b"+OK\r\n")] * 2
+
+
 @pytest.mark.parametrize("idle_ms", [1, SETTLED_MS])
 def test_a_publisher_that_reaches_the_former_master_is_sent_away(idle_ms: int) -> None:
     shards, _ = begin(0, 1, 0)

@@ -34,7 +34,7 @@ from redoubt.cluster.failover.manual_failover import ManualFailover
 from redoubt.cluster.failover.write_fence import WriteFence
 from redoubt.cluster.model.topology import Topology
 from redoubt.cluster.slots import ALL_SLOTS
-from redoubt.command_table.declare import MAY_REPLICATE, WRITE
+from redoubt.command_table.declare import CONNECTION, MAY_REPLICATE, WRITE
 from redoubt.command_table.gates import GATE_CLUSTER
 from redoubt.resp.replies import NO_REPLY, ErrorReply, Reply
 from redoubt.state import wait_reasons
@@ -52,6 +52,9 @@ WITHOUT_SLOTS: Final = ErrorReply(
 SUCCESSION_MS: Final = 5_000
 # The delay before a late writer is disconnected. Three remaining attempts then cover more than half a second.
 LATE_WRITE_MS: Final = 200
+# A new connection gets this long for its first command. redis-py retries a handshake and a command, but fails
+# if the connection ends between the two.
+HANDSHAKE_MS: Final = 500
 
 
 class LateWrite(Waiter):
@@ -85,9 +88,13 @@ class StandaloneClients:
         self.succeeded_ms = 0
         # Only the write fence's deadline can hold a command back.
         self.is_steady = False
+        # The clients that were still in their handshake at the demotion.
+        self._connecting: list[Session] = []
 
     def refresh(self) -> None:
         """Update the state, and enable the cluster gate only while a command could be held back."""
+        if self._connecting and self.state.now_ms >= self.succeeded_ms + HANDSHAKE_MS:
+            self._close(self._connecting)
         if self.topology.myself.slots == ALL_SLOTS:
             self.was_master = True
             self.succeeded_ms = 0
@@ -166,6 +173,19 @@ class StandaloneClients:
             return
         self.was_master = False
         self.succeeded_ms = self.state.now_ms
-        for ctx in list(self.state.sessions.values()):
-            if not (ctx.is_replica or can_find_master(ctx) or ctx is self.state.current):
+        self._close(list(self.state.sessions.values()))
+
+    def _close(self, sessions: list[Session]) -> None:
+        self._connecting = []
+        for ctx in sessions:
+            if ctx.is_closed or ctx.is_replica or can_find_master(ctx) or ctx is self.state.current:
+                continue
+            if self._is_in_handshake(ctx):
+                self._connecting.append(ctx)
+            else:
                 holds.close_after_replies(ctx, "this server has become a replica")
+
+    def _is_in_handshake(self, ctx: Session) -> bool:
+        if ctx.row is None or ctx.wait.postponed is not None:
+            return False
+        return ctx.row.documentation.group == CONNECTION and self.state.now_ms < ctx.created_ms + HANDSHAKE_MS
