@@ -10,6 +10,8 @@ spec:
   topology: Replicated
   standalone: true  # Clients that probe with CLUSTER SLOTS see a standalone Redis too.
   replicasPerShard: 2  # With three members, failover works without the operator.
+  failover:
+    tieBreaker: true  # The default. Where the members lack a majority, the operator decides.
   maxReplicaLag: 16Mi  # The Service replicated-replicas omits replicas that lag by more.
   update:
     surge: true  # A rolling update adds a member before it removes one.
