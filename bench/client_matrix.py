@@ -23,6 +23,7 @@ from campaigns.client_matrix.events import EVENTS, Event
 from campaigns.client_matrix.matrix import ADDRESSES, Matrix, spec_of
 from campaigns.client_matrix.verdict import WAIT_S_MAX, fault
 from campaigns.node_failures.layouts import PLACED
+from devcluster.cluster import DevCluster
 from devcluster.deployment import Deployment
 from devcluster.nodes.cluster import NodeCluster
 from devcluster.realnode import Realnode
@@ -42,6 +43,8 @@ def main() -> int:
         kubernetes = platform(resources)
         if isinstance(kubernetes, Realnode):
             kubernetes.offer_volumes(VOLUMES)
+        if options.service_sync and not isinstance(kubernetes, DevCluster):
+            sys.exit("--service-sync needs a devcluster. Unset REDOUBT_REALNODE.")
         has_nodes = isinstance(kubernetes, NodeCluster)
         libraries = [*options.libraries]
         if options.timeouts:
@@ -55,7 +58,11 @@ def main() -> int:
             spec = spec_of(topology, has_tls=bool(tls), addresses=options.addresses)
             if options.without_volumes:
                 del spec["storage"]
+            if options.service_sync:
+                spec["network"] = {**spec.get("network", {}), "serviceSyncSeconds": options.service_sync}
             matrix.add_cluster(spec | PLACED if has_nodes else spec)
+        if isinstance(kubernetes, DevCluster):
+            kubernetes.faults.lag_services(options.service_sync)
         for name in options.events:
             if name == "hibernation" and options.without_volumes:
                 continue
@@ -81,6 +88,9 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument(
         "--timeouts", action="store_true", help="add clients with the timeouts for a lost node"
     )
+    parser.add_argument(
+        "--service-sync", type=int, default=0, metavar="SECONDS", help="sync period of kube-proxy, 10 on GKE"
+    )
     for name, choices in (("events", EVENTS), ("clusters", CLUSTERS), ("libraries", LANGUAGES)):
         parser.add_argument(
             f"--{name}", nargs="+", choices=choices, default=list(choices), help="default: all"
@@ -90,7 +100,7 @@ def _parser() -> argparse.ArgumentParser:
 
 def _report(report: Report, event: Event, outcomes: list[Outcome], took_s: float) -> int:
     """Report an event and each client that noticed it. Return the number of faults."""
-    noticed = [one for one in outcomes if one.errors or one.longest_s > WAIT_S_MAX]
+    noticed = [one for one in outcomes if one.errors or one.longest_s > WAIT_S_MAX or fault(event, one)]
     report.say(
         f"{event.name}, {took_s:.0f} s: {len(outcomes)} clients, "
         f"{sum(one.is_stranded for one in outcomes)} stranded, "
@@ -99,6 +109,13 @@ def _report(report: Report, event: Event, outcomes: list[Outcome], took_s: float
         f"in {sum(len(one.answers) for one in outcomes)} writes, "
         f"longest wait {max(one.longest_s for one in outcomes):.2f} s"
     )
+    if not event.is_outage:
+        report.say(
+            f"  {sum(one.repeated_writes for one in outcomes)} writes repeated, "
+            f"{sum(one.lost_writes for one in outcomes)} writes lost, "
+            f"{sum(one.lost_messages for one in outcomes)} of "
+            f"{sum(one.due_messages for one in outcomes)} messages lost"
+        )
     longest_s: dict[str, dict[str, float]] = {}
     for one in outcomes:
         row = longest_s.setdefault(one.cell.topology, {})

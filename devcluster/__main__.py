@@ -88,6 +88,8 @@ def _parser() -> argparse.ArgumentParser:
     about = "Delay of each write, up to 30. Default: 2.5."
     slow.add_argument("seconds", type=float, nargs="?", default=2.5, help=about)
     command("heal-api", _heal_api, "Undo slow-api.")
+    lag = command("lag-services", _lag_services, "Apply the changes of Services only periodically.")
+    lag.add_argument("seconds", type=float, help="Sync period, such as 10 for GKE. 0 ends the lag.")
     add_node_faults(lambda name, about: command(name, _node_fault, about))
     return parser
 
@@ -147,6 +149,10 @@ def _free_disks(cluster: DevCluster, _: argparse.Namespace) -> None:
 
 def _slow_api(cluster: DevCluster, chosen: argparse.Namespace) -> None:
     cluster.faults.slow_api(chosen.seconds)
+
+
+def _lag_services(cluster: DevCluster, chosen: argparse.Namespace) -> None:
+    cluster.faults.lag_services(chosen.seconds)
 
 
 def _heal_api(cluster: DevCluster, _: argparse.Namespace) -> None:

@@ -239,6 +239,11 @@ class Deployment:
             if pod["status"].get("podIP") and "deletionTimestamp" not in pod["metadata"]
         ]
 
+    def service_ip(self) -> str:
+        """Return the cluster IP of the Service for clients."""
+        service = self.platform.read(f"/api/v1/namespaces/{self.namespace}/services/{self.name}")
+        return str(service["spec"]["clusterIP"])
+
     def service_endpoint(self, service: str) -> str | None:
         """Return the IP of a ready, non-terminating Pod that a Service selects, or None."""
         place = f"/api/v1/namespaces/{self.namespace}"

@@ -211,6 +211,12 @@ class DevclusterFaults:
     def heal_api(self) -> None:
         self._ask("heal-api")
 
+    def lag_services(self, period_s: float) -> None:
+        """Apply the changes of Services and their Pods only once in each period. 0 ends the lag."""
+        if period_s < 0:
+            raise RuntimeError(f"the sync period must be 0 or more seconds, not {period_s}")
+        self._ask("lag-services", period_s=str(period_s))
+
     @property
     def _table(self) -> str:
         return _table_of(self._cluster.settings.block)

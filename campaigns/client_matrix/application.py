@@ -1,6 +1,7 @@
 """One long-lived client, which writes at its own pace during an event and to every shard afterwards.
 
 A client is stranded if it cannot write to every shard within `RECOVERY_TIMEOUT_S` of the end of the event.
+Each write appends a unique token, so that audit.py finds repeated and lost writes.
 """
 
 from __future__ import annotations
@@ -12,9 +13,12 @@ from dataclasses import dataclass
 from typing import Final
 
 from campaigns.client_matrix.drivers import NO_ANSWER, Answer, Driver
+from devcluster.workloads.subscriber import CHANNEL, Message
 
+# This client only publishes, because a write would make a former master disconnect it.
+PUBLISHER: Final = "publisher"
 # The pause between two writes. An occasional writer uses an outdated slot map while a Pod is away.
-PAUSES_S: Final = {"busy": 0.1, "occasional": 3.0, "idle": None}
+PAUSES_S: Final = {"busy": 0.1, "occasional": 3.0, "idle": None, PUBLISHER: 0.2}
 # One key in each eighth of the slots. Consecutive keys belong to different shards.
 KEYS: Final = ("k41", "k39", "k42", "k38", "k43", "k161", "k40", "k160")
 RECOVERY_TIMEOUT_S: Final = 30.0
@@ -44,6 +48,11 @@ class Outcome:
     cell: Cell
     answers: tuple[Answer, ...]
     is_stranded: bool
+    acknowledged: tuple[Message, ...] = ()
+    repeated_writes: int = 0
+    lost_writes: int = 0
+    due_messages: int = 0
+    lost_messages: int = 0
 
     @property
     def errors(self) -> list[str]:
@@ -63,6 +72,7 @@ class Application:
         self._settings = settings
         self._client = ""
         self._answers: list[Answer] = []
+        self._acknowledged: list[Message] = []
         self._keys = itertools.cycle(KEYS)
 
     def start(self) -> None:
@@ -82,13 +92,14 @@ class Application:
 
     def live_through(self, ended: threading.Event) -> Outcome:
         """Write until the event has ended, and then check that the client still works."""
+        self._acknowledged = []
         if self._client:
             self._answers = []
             while not ended.wait(PAUSES_S[self.cell.pace]) and not self._hangs():
                 self._write()
             if not self._reaches_all_shards():
                 self._close()  # The next event gets a new client, so that the results are independent.
-        return Outcome(self.cell, tuple(self._answers), is_stranded=not self._client)
+        return Outcome(self.cell, tuple(self._answers), not self._client, tuple(self._acknowledged))
 
     def _reaches_all_shards(self) -> bool:
         deadline = time.monotonic() + RECOVERY_TIMEOUT_S
@@ -99,8 +110,13 @@ class Application:
         return False
 
     def _write(self) -> bool:
-        self._answers.append(self._driver.ask(self._client, "set", next(self._keys), "value"))
-        return not self._answers[-1].error
+        token, sent_s = f"{next(_serials)};", time.monotonic()
+        request = ("publish", CHANNEL) if self.cell.pace == PUBLISHER else ("append", next(self._keys))
+        answer = self._driver.ask(self._client, *request, token)
+        self._answers.append(answer)
+        if not answer.error:
+            self._acknowledged.append(Message(token, sent_s, time.monotonic()))
+        return not answer.error
 
     def _hangs(self) -> bool:
         return bool(self._answers) and self._answers[-1].error == NO_ANSWER

@@ -3,7 +3,8 @@
 A program reads one request per line, and runs the requests of different clients concurrently:
 
     CLIENT open LIBRARY TOPOLOGY HOST PASSWORD [CA_FILE]
-    CLIENT set KEY VALUE
+    CLIENT append KEY VALUE
+    CLIENT publish CHANNEL MESSAGE
     CLIENT close
 
 The program answers each request with `reply CLIENT MILLISECONDS [ERROR]`. Other lines are logs.

@@ -15,12 +15,14 @@ from pathlib import Path
 from typing import Any, Final
 
 from campaigns.client_matrix.application import PAUSES_S, Application, Cell, Outcome
+from campaigns.client_matrix.audit import audited, stored_tokens
 from campaigns.client_matrix.client_pod import client_pod
 from campaigns.client_matrix.drivers import VARIANTS, Driver
 from campaigns.client_matrix.events import Event, settle
 from devcluster.deployment import THREE_SHARDS, Deployment, Platform
 from devcluster.nodes.cluster import NodeCluster
 from devcluster.realnode import Realnode
+from devcluster.workloads.subscriber import Subscriber
 
 ADDRESSES: Final[dict[str, dict[str, Any]]] = {
     "services": {"network": {"stableAddresses": True}},
@@ -57,7 +59,7 @@ class Matrix:
             for language in {VARIANTS[one] for one in self._libraries}
         }
 
-    def add_cluster(self, spec: Mapping[str, Any]) -> Deployment:
+    def add_cluster(self, spec: Mapping[str, Any], paces: Iterable[str] = PAUSES_S) -> Deployment:
         """Create a cluster, with one client for each library and pace."""
         topology, has_tls = spec["topology"], "tls" in spec
         deployment = Deployment(self._platform, f"matrix-{topology.lower()}{'-tls' if has_tls else ''}")
@@ -74,7 +76,7 @@ class Matrix:
             raise RuntimeError(f"{deployment.name} has no stable addresses: {blockers}")
         self.clusters[deployment] = [
             Application(Cell(library, topology, has_tls, pace), self._drivers[VARIANTS[library]], settings)
-            for pace in PAUSES_S
+            for pace in paces
             for library in self._libraries
         ]
         return deployment
@@ -97,13 +99,19 @@ class Matrix:
         return [outcome for one in runs for outcome in one.result()]
 
     def _host_of(self, deployment: Deployment) -> str:
-        if isinstance(self._platform, Realnode):
-            return deployment.name
-        service = self._platform.read(f"/api/v1/namespaces/{deployment.namespace}/services/{deployment.name}")
-        return str(service["spec"]["clusterIP"])
+        return deployment.name if isinstance(self._platform, Realnode) else deployment.service_ip()
 
 
 def _run_on(deployment: Deployment, clients: list[Application], event: Event) -> list[Outcome]:
+    if event.is_outage:  # Asynchronous replication and the libraries' retries promise nothing here.
+        return _live_through(deployment, clients, event)
+    with Subscriber(deployment.service_ip(), deployment.password, **deployment.tls_options) as subscriber:
+        outcomes = _live_through(deployment, clients, event)
+    stored = stored_tokens(deployment, clients[0].cell.topology)
+    return [audited(one, stored, subscriber) for one in outcomes]
+
+
+def _live_through(deployment: Deployment, clients: list[Application], event: Event) -> list[Outcome]:
     ended = threading.Event()
     with ThreadPoolExecutor(len(clients)) as pool:
         outcomes = [pool.submit(one.live_through, ended) for one in clients]

@@ -2,6 +2,7 @@
 
 No client may be stranded. During maintenance, no write may take longer than `WAIT_S_MAX` or fail, except with
 an error in `LIBRARY_LIMITS`. docs/how-to/connect.md gives the cause and the remedy of each such error.
+No write may be lost or run twice, and a connected subscriber must receive every message.
 The exception is a power cut, for which some libraries need the timeouts on that page.
 """
 
@@ -53,6 +54,8 @@ LIBRARY_LIMITS: Final = (
     LibraryLimit("rueidis", "Cluster", RUEIDIS_CLOSED, 1, pace="occasional"),
     LibraryLimit("node-redis", "Cluster", NODE_REDIS_CLOSED, 1, pace="occasional"),
     LibraryLimit("valkey-glide", "Cluster", "ConnectionError", 1, pace="occasional"),
+    # A topology refresh closes the connection to a node that has left the map, with any command in flight.
+    LibraryLimit("Lettuce", "Cluster", "^RedisException: Connection closed$", 1),
     # go-redis cannot see that an idle TLS connection is closed, and spends its four attempts on finding out.
     LibraryLimit("go-redis", "Cluster", "^MOVED|EOF", 3, needs_tls=True),
     # The default timeout of 250 ms includes the pause of a switchover, and reconnecting.
@@ -62,13 +65,17 @@ LIBRARY_LIMITS: Final = (
 
 
 def fault(event: Event, outcome: Outcome) -> str:
-    """Return "stranded", "error" or "slow", or an empty string if the outcome is acceptable."""
+    """Return "stranded", "lost", "repeated", "error" or "slow", or "" if the outcome is acceptable."""
     if event.needs_real_nodes and outcome.cell.library in WAITING_FOR_TCP:
         return ""  # The variant with timeouts must recover.
     if outcome.is_stranded:
         return "stranded"
     if event.is_outage:
         return ""
+    if outcome.lost_writes or outcome.lost_messages:
+        return "lost"
+    if outcome.repeated_writes:
+        return "repeated"
     if len(outcome.errors) > sum(_explained(one, outcome) for one in LIBRARY_LIMITS):
         return "error"
     return "slow" if outcome.longest_s > WAIT_S_MAX else ""
@@ -77,7 +84,9 @@ def fault(event: Event, outcome: Outcome) -> str:
 def without_timeouts(outcome: Outcome) -> Outcome:
     """Drop the durations and the timeouts of an outcome, which mean nothing on an overloaded machine."""
     answers = (Answer(0.0, "" if TIMEOUT.search(one.error) else one.error) for one in outcome.answers)
-    return replace(outcome, answers=tuple(answers))
+    # Some libraries send a write again after a timeout. The shortest such timeout is that of Jedis.
+    repeated = outcome.repeated_writes if outcome.longest_s < WAIT_S_MAX else 0
+    return replace(outcome, answers=tuple(answers), repeated_writes=repeated)
 
 
 def _explained(limit: LibraryLimit, outcome: Outcome) -> int:

@@ -99,6 +99,8 @@ class _Control:
                     raise web.HTTPNotFound(text=f"{asked['pod']} has no RDB or AOF file to damage")
             case "slow-api":
                 await self._slow_api.begin(float(asked["delay_s"]))
+            case "lag-services":
+                self._kubelet.forwarder.sync_every(float(asked["period_s"]))
             case "heal-api":
                 await self._slow_api.end()
             case unknown:

@@ -66,7 +66,7 @@ class Kubelet:
             volumes=WatchCache(client, "/api/v1/persistentvolumes"),
         )
         self._pods = WatchCache(client, "/api/v1/pods", self._pod_changed, fieldSelector="spec.nodeName!=")
-        self._forwarder = ServiceForwarder(client, settings, self._pods)
+        self.forwarder = ServiceForwarder(client, settings, self._pods)
         for index in range(settings.nodes):
             name = settings.node_name(index)
             self.nodes[name] = Node(client, index, name, settings.node_address(index), settings.kubelet_port)
@@ -80,7 +80,7 @@ class Kubelet:
         self._spawn(context.events.run())
         self._spawn(context.memory.run())
         self._spawn(provisioner.run())
-        self._spawn(self._forwarder.run())
+        self._spawn(self.forwarder.run())
         await asyncio.gather(*(cache.synced.wait() for cache in caches))
         self._spawn(self._pods.run())
         await self._pods.synced.wait()
@@ -138,7 +138,7 @@ class Kubelet:
         return True
 
     def _pod_changed(self, pod: Object, is_gone: bool) -> None:
-        self._forwarder.pod_changed(pod)
+        self.forwarder.pod_changed(pod)
         node = self.nodes.get(pod["spec"]["nodeName"])
         if node is None or not node.api_link.is_set():
             return

@@ -3,6 +3,8 @@
 Cluster IPs are loopback addresses. Pods are found through the Service's selector, because EndpointSlices
 cannot hold loopback addresses. A connection is reset if no Pod is ready. Only TCP is supported, without
 NodePorts or session affinity. The Service `kubernetes` works only if ports below 1024 can be bound.
+
+The rules follow each change at once, or periodically like the kube-proxy of a busy cluster.
 """
 
 from __future__ import annotations
@@ -31,6 +33,17 @@ class ServiceForwarder:
         self._services = WatchCache(client, "/api/v1/services", self._changed)
         self._endpoints = EndpointWriter(client, self._services, pods)
         self._listening: dict[Key, dict[Backend, asyncio.Task[None]]] = {}
+        self._synced: tuple[dict[Key, Object], dict[Key, Object]] | None = None  # Services and Pods.
+        self._next_sync: asyncio.TimerHandle | None = None
+
+    def sync_every(self, period_s: float) -> None:
+        """Update the rules now, and then only once in each period. 0 ends the lag."""
+        if self._next_sync is not None:
+            self._next_sync.cancel()
+        self._synced = None
+        if period_s > 0:
+            self._synced = dict(self._services.objects), dict(self._pods.objects)
+            self._next_sync = asyncio.get_running_loop().call_later(period_s, self.sync_every, period_s)
 
     async def run(self) -> None:
         """Watch Services until cancelled."""
@@ -80,7 +93,8 @@ class ServiceForwarder:
         """Return the backend for the next connection."""
         if key == ("default", "kubernetes"):
             return self._settings.control_plane_address, self._settings.api_port
-        service = self._services.objects.get(key)
+        services, pods = self._synced or (self._services.objects, self._pods.objects)
+        service = services.get(key)
         target = (
             next((target for _, each, target in _ports(service) if each == port), None) if service else None
         )
@@ -88,7 +102,7 @@ class ServiceForwarder:
             return None
         backends = [
             (str(pod["status"]["podIP"]), number)
-            for pod, is_ready in pods_behind(service, self._pods.objects.values())
+            for pod, is_ready in pods_behind(service, pods.values())
             if is_ready and (number := _pod_port(pod, target)) is not None
         ]
         return sorted(backends)[next(turn) % len(backends)] if backends else None

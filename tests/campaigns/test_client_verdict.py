@@ -1,11 +1,15 @@
 """The client matrix accepts only the errors that no server can prevent."""
 
+from collections import Counter
+
 import pytest
 
 from campaigns.client_matrix.application import Cell, Outcome
+from campaigns.client_matrix.audit import audited
 from campaigns.client_matrix.drivers import Answer
 from campaigns.client_matrix.events import EVENTS
 from campaigns.client_matrix.verdict import fault
+from devcluster.workloads.subscriber import Message, Subscriber
 
 
 @pytest.mark.parametrize(
@@ -23,3 +27,12 @@ def test_only_one_write_may_cross_a_close(library: str, pace: str, errors: list[
     answers = tuple(Answer(0.0, one) for one in errors)
     outcome = Outcome(Cell(library, "Cluster", False, pace), answers, is_stranded=False)
     assert fault(EVENTS["scale-in"], outcome) == expected
+
+
+@pytest.mark.parametrize(("runs", "expected"), [(0, "lost"), (1, ""), (2, "repeated")])
+def test_an_acknowledged_write_must_run_once(runs: int, expected: str) -> None:
+    outcome = Outcome(
+        Cell("ioredis", "Cluster", False, "busy"), (Answer(0.0),), False, (Message("7;", 0, 0),)
+    )
+    counted = audited(outcome, Counter({"7;": runs}), Subscriber("127.0.0.1", ""))
+    assert fault(EVENTS["scale-in"], counted) == expected

@@ -1,4 +1,4 @@
-"""A short client matrix: all eight libraries at every pace, without TLS. `bench.client_matrix` runs the rest.
+"""A short client matrix: all eight libraries as writers, without TLS. `bench.client_matrix` runs the rest.
 
 The machine is shared with other tests, so this module does not judge how long a write takes.
 """
@@ -28,7 +28,7 @@ def matrix(platform: Platform) -> Iterator[Matrix]:
     with ExitStack() as resources:
         made = Matrix(platform, LANGUAGES, resources)
         for spec in (sharded, spec_of("Replicated")):
-            made.add_cluster(spec)
+            made.add_cluster(spec, paces=("busy", "occasional", "idle"))
         yield made
 
 
@@ -36,7 +36,8 @@ def failures(matrix: Matrix, name: str) -> dict[str, list[str]]:
     event = EVENTS[name]
     outcomes = matrix.run(event)
     assert {one.cell.library for one in outcomes} == set(LANGUAGES)
-    return {str(one.cell): one.errors for one in outcomes if fault(event, without_timeouts(one))}
+    faults = ((one, fault(event, without_timeouts(one))) for one in outcomes)
+    return {str(one.cell): [found, *one.errors] for one, found in faults if found}
 
 
 def test_lesson_3_a_rolling_update_loses_no_write_and_no_client_sees_an_error(matrix: Matrix) -> None:

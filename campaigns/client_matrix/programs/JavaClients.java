@@ -27,7 +27,7 @@ import redis.clients.jedis.RedisClusterClient;
 import redis.clients.jedis.UnifiedJedis;
 
 public class JavaClients {
-    record Client(BiConsumer<String, String> set, Runnable close) {}
+    record Client(BiConsumer<String, String> append, BiConsumer<String, String> publish, Runnable close) {}
 
     static final Map<String, Client> clients = new ConcurrentHashMap<>();
 
@@ -44,7 +44,8 @@ public class JavaClients {
         try {
             switch (words[1]) {
                 case "open" -> clients.put(words[0], connect(words));
-                case "set" -> clients.get(words[0]).set().accept(words[2], words[3]);
+                case "append" -> clients.get(words[0]).append().accept(words[2], words[3]);
+                case "publish" -> clients.get(words[0]).publish().accept(words[2], words[3]);
                 default -> clients.remove(words[0]).close().run();
             }
         } catch (Exception error) {
@@ -67,7 +68,7 @@ public class JavaClients {
         UnifiedJedis client = isCluster
             ? RedisClusterClient.builder().nodes(Set.of(address)).clientConfig(config.build()).build()
             : RedisClient.builder().hostAndPort(address).clientConfig(config.build()).build();
-        return new Client(client::set, client::close);
+        return new Client(client::append, client::publish, client::close);
     }
 
     static Client lettuce(boolean isCluster, String host, String password, File ca, boolean hasTimeouts) {
@@ -84,11 +85,13 @@ public class JavaClients {
         if (isCluster) {
             var client = io.lettuce.core.cluster.RedisClusterClient.create(uri);
             client.setOptions(cluster.sslOptions(trust).socketOptions(socket.build()).build());
-            return new Client(client.connect().sync()::set, client::shutdown);
+            var commands = client.connect().sync();
+            return new Client(commands::append, commands::publish, client::shutdown);
         }
         var client = io.lettuce.core.RedisClient.create(uri);
         client.setOptions(ClientOptions.builder().sslOptions(trust).socketOptions(socket.build()).build());
-        return new Client(client.connect().sync()::set, client::shutdown);
+        var commands = client.connect().sync();
+        return new Client(commands::append, commands::publish, client::shutdown);
     }
 
     static SSLSocketFactory trusting(File ca) throws Exception {

@@ -29,8 +29,8 @@ async function perform(id, verb, words) {
   if (verb === "open") {
     clients.set(id, create(...words).on("error", ignore));
     if (words[0].startsWith("node-redis")) await clients.get(id).connect();
-  } else if (verb === "set") {
-    await clients.get(id).set(...words);
+  } else if (verb !== "close") {
+    await clients.get(id)[verb](...words);
   } else {
     await clients.get(id).disconnect();
   }

@@ -42,7 +42,7 @@ async def answer(client: str, verb: str, *words: str) -> None:
         if verb == "open":
             clients[client] = await connect(*words)
         elif asyncio.iscoroutinefunction(method := getattr(clients[client], verb)):
-            await method(*words)
+            await method(*(words[::-1] if verb == "publish" else words))  # GLIDE takes the message first.
         else:
             await asyncio.to_thread(method, *words)
     except Exception as error:

@@ -45,13 +45,19 @@ func perform(id, verb string, words []string) error {
 		if verb == "close" {
 			return client.Close()
 		}
-		return client.Set(context.Background(), words[0], words[1], 0).Err()
+		if verb == "publish" {
+			return client.Publish(context.Background(), words[0], words[1]).Err()
+		}
+		return client.Append(context.Background(), words[0], words[1]).Err()
 	case rueidis.Client:
 		if verb == "close" {
 			client.Close()
 			return nil
 		}
-		return client.Do(context.Background(), client.B().Set().Key(words[0]).Value(words[1]).Build()).Error()
+		if verb == "publish" {
+			return client.Do(context.Background(), client.B().Publish().Channel(words[0]).Message(words[1]).Build()).Error()
+		}
+		return client.Do(context.Background(), client.B().Append().Key(words[0]).Value(words[1]).Build()).Error()
 	}
 	return fmt.Errorf("client %s is not open", id)
 }
