@@ -351,6 +351,15 @@ spec:
                     type: boolean
                     description: Fences and replaces an unreachable master. If false, waits for proof
                       of its death. Defaults to `true`.
+                  keepCopiesFor:
+                    anyOf:
+                    - type: integer
+                    - type: string
+                    pattern: ^([0-9]{1,6}[dhms]){1,4}$|^[0-9]{1,9}$
+                    x-kubernetes-int-or-string: true
+                    description: Time after which the operator deletes a file or volume in `status.keptCopies`,
+                      with any writes that exist only there. If unset, only `InFlight` files expire, after
+                      24 hours.
                 description: Failover without a quorum.
               maxReplicaLag:
                 type: string
@@ -1834,6 +1843,13 @@ spec:
                     x-kubernetes-validations:
                     - rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
                       message: expected a domain such as cluster.local
+                  serviceSyncSeconds:
+                    type: integer
+                    format: int32
+                    minimum: 1
+                    maximum: 15
+                    description: '`minSyncPeriod` of kube-proxy, for which planned work waits. If unset,
+                      10 on GKE and 1 elsewhere.'
                   zoneLocalReads:
                     type: boolean
                     description: Makes the Service `<cluster>-replicas` prefer the client's zone. Needs
@@ -3295,6 +3311,12 @@ spec:
                     file:
                       type: string
                       description: Diverged file in `/data`. Absent if the whole volume is kept.
+                    since:
+                      type: string
+                      description: Start of the retention period.
+                    writes:
+                      type: string
+                      description: '`InFlight` or `Recent` if the file has only the normal loss of a failover.'
               replacedVolumes:
                 type: array
                 description: Most recent automatic volume replacements.
@@ -3720,6 +3742,15 @@ spec:
                     type: boolean
                     description: Fences and replaces an unreachable master. If false, waits for proof
                       of its death. Defaults to `true`.
+                  keepCopiesFor:
+                    anyOf:
+                    - type: integer
+                    - type: string
+                    pattern: ^([0-9]{1,6}[dhms]){1,4}$|^[0-9]{1,9}$
+                    x-kubernetes-int-or-string: true
+                    description: Time after which the operator deletes a file or volume in `status.keptCopies`,
+                      with any writes that exist only there. If unset, only `InFlight` files expire, after
+                      24 hours.
                 description: Failover without a quorum.
               maxReplicaLag:
                 type: string
@@ -5203,6 +5234,13 @@ spec:
                     x-kubernetes-validations:
                     - rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
                       message: expected a domain such as cluster.local
+                  serviceSyncSeconds:
+                    type: integer
+                    format: int32
+                    minimum: 1
+                    maximum: 15
+                    description: '`minSyncPeriod` of kube-proxy, for which planned work waits. If unset,
+                      10 on GKE and 1 elsewhere.'
                   zoneLocalReads:
                     type: boolean
                     description: Makes the Service `<cluster>-replicas` prefer the client's zone. Needs
@@ -6664,6 +6702,12 @@ spec:
                     file:
                       type: string
                       description: Diverged file in `/data`. Absent if the whole volume is kept.
+                    since:
+                      type: string
+                      description: Start of the retention period.
+                    writes:
+                      type: string
+                      description: '`InFlight` or `Recent` if the file has only the normal loss of a failover.'
               replacedVolumes:
                 type: array
                 description: Most recent automatic volume replacements.

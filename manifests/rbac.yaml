@@ -125,6 +125,10 @@ rules:
   - apiGroups: [""]
     resources: [persistentvolumes]
     verbs: [get]
+  # The operator adds a temporary replica, so that Karpenter can replace a drifted node.
+  - apiGroups: [karpenter.sh]
+    resources: [nodeclaims]
+    verbs: [get]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

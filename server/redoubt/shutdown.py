@@ -38,6 +38,10 @@ class Shutdown(FileJob):
         self.saves = saves
         self.is_forced = is_forced
         self.deadline_ms = deadline_ms
+        # A master waits for its Service twice: before the switchover, and before it exits.
+        self.leave_deadline_ms = deadline_ms
+        if deadline_ms > state.now_ms:
+            self.leave_deadline_ms += 2 * state.config.extra_service_delay_ms
         self.is_saving = False
         self.has_failed = False
         self._rewrite_awaited_ms = 0
@@ -53,7 +57,7 @@ class Shutdown(FileJob):
         """Start the final save once the switchover and the catch-up have finished or timed out."""
         if self.is_saving or self.has_failed:
             return
-        if now_ms < self.deadline_ms and self.is_busy(now_ms):
+        if now_ms < self.leave_deadline_ms and self.is_busy(now_ms):
             return
         # The event loop runs on until the process exits. No write may be acknowledged after the last save.
         pauses.pause(self.state, PAUSE, False, 0)
@@ -75,8 +79,10 @@ class Shutdown(FileJob):
     def is_busy(self, now_ms: int) -> bool:
         """Advance the switchover, the catch-up and the AOF's rewrite. Return whether any still runs."""
         state = self.state
-        if state.cluster is not None and state.cluster.leave(now_ms, self.deadline_ms):
+        if state.cluster is not None and state.cluster.leave(now_ms, self.leave_deadline_ms):
             return True
+        if now_ms >= self.deadline_ms:
+            return False
         replication = state.replication
         if replication.is_replica or replication.unsent_bytes() == 0:
             # The next process may have a lower memory limit.

@@ -6,21 +6,34 @@ scheduler. Each test runs clusters of several sizes side by side, so that one dr
 
 from __future__ import annotations
 
+import json
 import threading
 from collections.abc import Callable, Iterator
 
 import pytest
 
-from devcluster.deployment import Deployment, Platform
+from devcluster.deployment import TIMEOUT_S, Deployment, Platform, is_established
 from devcluster.faults import Fault
 from devcluster.workloads.dataset import Dataset
 from testbed.clients import Clients, running_clients
-from tests.e2e.conftest import RESOURCES, WRITE_PAUSE_S, create, wait_for_writes
+from tests.e2e.conftest import RESOURCES, WRITE_PAUSE_S, create, wait_for_reconciles, wait_for_writes
 
 pytestmark = pytest.mark.cluster
 
 CANARIES = 2000
 DRAIN = ("--ignore-daemonsets", "--delete-emptydir-data", "--timeout=400s")
+ANY_OBJECT = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
+NODE_CLAIMS = {
+    "apiVersion": "apiextensions.k8s.io/v1",
+    "kind": "CustomResourceDefinition",
+    "metadata": {"name": "nodeclaims.karpenter.sh"},
+    "spec": {
+        "group": "karpenter.sh",
+        "scope": "Cluster",
+        "names": {"kind": "NodeClaim", "plural": "nodeclaims"},
+        "versions": [{"name": "v1", "served": True, "storage": True, "schema": ANY_OBJECT}],
+    },
+}
 
 
 class Drained:
@@ -107,6 +120,33 @@ def test_lesson_20_two_of_four_nodes_are_drained_at_once(
         assert all(one.deployment.condition("DataLost") == "False" for one in clusters)
     finally:
         platform.kubectl("uncordon", *nodes)
+
+
+def test_a_drifted_node_is_not_pinned_by_a_single_member(platform: Platform, deployment: Deployment) -> None:
+    def allows_eviction() -> bool:
+        budgets = ("get", "pdb", "-l", f"redoubt.dev/cluster={deployment.name}")
+        return platform.kubectl(*budgets, "-o", "jsonpath={..disruptionsAllowed}").strip() == "1"
+
+    platform.kubectl("apply", "-f", "-", input=json.dumps(NODE_CLAIMS))
+    create(deployment, shards=1, replicasPerShard=0)
+    assert not allows_eviction()
+    deployment.wait_until(lambda: is_established(platform, "nodeclaims.karpenter.sh"), TIMEOUT_S, "the CRD")
+    kind = {"apiVersion": "karpenter.sh/v1", "kind": "NodeClaim"}
+    status = {"conditions": [{"type": "Drifted", "status": "True"}]}
+    claim = json.dumps({**kind, "metadata": {"generateName": "pool-"}, "status": status})
+    made = json.loads(
+        platform.kubectl("create", "--raw=/apis/karpenter.sh/v1/nodeclaims", "-f", "-", input=claim)
+    )
+    # The NodeClaim stays after the test, because the garbage collector would delete the Node with its owner.
+    owner = {**kind, "name": made["metadata"]["name"], "uid": made["metadata"]["uid"]}
+    patch = ("patch", "node", deployment.pods()[0]["spec"]["nodeName"], "--type=merge", "-p")
+    platform.kubectl(*patch, json.dumps({"metadata": {"ownerReferences": [owner]}}))
+    try:
+        wait_for_reconciles(deployment, 1)
+        deployment.wait_until(allows_eviction, TIMEOUT_S, "the budget lets Karpenter taint the node")
+        assert len(deployment.pods()) == 2
+    finally:
+        platform.kubectl(*patch, json.dumps({"metadata": {"ownerReferences": None}}))
 
 
 @pytest.mark.proof

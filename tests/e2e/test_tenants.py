@@ -30,7 +30,7 @@ def is_expected(request):
     verb, resource, group = request.right
     if request.namespace == OPERATOR_NAMESPACE:
         return resource == "leases" or (verb, resource) == ("get", "pods")
-    if not request.namespace and resource in ("nodes", "persistentvolumes"):
+    if not request.namespace and resource in ("nodes", "nodeclaims", "persistentvolumes"):
         return verb in ("get", "list", "watch")
     if not request.namespace:
         return verb in ("list", "watch") and (resource in WATCHED or group == "redoubt.dev")

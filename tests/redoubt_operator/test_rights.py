@@ -50,6 +50,7 @@ from redoubt_operator.model.actions import (
 from redoubt_operator.model.connection import Connection, Endpoint
 from redoubt_operator.model.names import Key
 from redoubt_operator.model.observation import Claim, ClusterMeta, Pod, Unknown
+from redoubt_operator.observe.node_claims import NodeClaims
 from redoubt_operator.observe.observer import Observer
 from redoubt_operator.observe.projection import cluster_meta
 from redoubt_operator.observe.scrapes import Monitor
@@ -128,7 +129,9 @@ def right(method: str, path: str) -> Right:
 
 def role_of(resource: str) -> str:
     """Return the role that a right belongs to."""
-    return {"nodes": OF_NODES, "persistentvolumes": OF_NODES, "leases": OF_LEASE}.get(resource, CLUSTERS)
+    if resource in ("nodes", "nodeclaims", "persistentvolumes"):
+        return OF_NODES
+    return OF_LEASE if resource == "leases" else CLUSTERS
 
 
 def watched(kube: Kube) -> set[Right]:
@@ -159,6 +162,8 @@ def test_the_roles_grant_exactly_the_permissions_that_the_operator_uses(
             await serve_autoscaler(api, kube)
             pending = Pod("cache-0-0", "uid", "1", 0, 0, unschedulable="no node fits", claim="data")
             await stranded_volumes(kube, (pending,), (Claim("data", "uid", "1", 0, 0, volume="pv"),))
+            node = {"metadata": {"ownerReferences": [{"kind": "NodeClaim", "name": "pool-1"}]}}
+            await NodeClaims(kube).is_drifted(node, 0.0)
             asked.update(watched(kube))
         asked.update(right(method, path) for method, path, _ in api.requests)
 

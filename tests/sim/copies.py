@@ -3,9 +3,11 @@
 The audit trusts nothing that the product reports. It searches every process and every disk for each key.
 
 - `newest-copy-is-kept`: the last copy of a write disappears only at the moment of a fault, or because a
-  person accepted that. Following a hint without a warning is no such acceptance.
+  person accepted that. Following a hint without a warning is no such acceptance. Without volumes, the last
+  seconds before a failover may also end with their Pod, after the status has named their file as such.
 - `known-loss-is-reported`: if the primary lacks a write, the status names a copy that has the write. DataLost
   is true if an operator has had time to see that the write was not replicated.
+- `no-loss-is-invented`: DataLost is false at every site that has never lacked an acknowledged write.
 """
 
 from __future__ import annotations
@@ -29,6 +31,7 @@ from tests.sim.managed_sites import TAGS, ManagedSite, Pair
 
 STEP_MS = 250
 PATIENCE_MS = 12_000
+WINDOW_MS = 6_000  # Two node timeouts.
 # A key is too short for the compression of RDB files.
 KEY = re.compile(rb"\{\w+\}w\d+;")
 COMMAND = re.compile(r"`kubectl ([^`]+)`")
@@ -43,6 +46,8 @@ class Audited(Pair):
         self.acknowledged: set[bytes] = set()
         self.surviving: set[bytes] = set()
         self.witnessed: set[bytes] = set()  # Losing one of these must set DataLost.
+        self._written_ms: dict[bytes, int] = {}
+        self._have_lacked: set[str] = set()
         self._isolated: list[ManagedSite] = []
         self._serial = self._patient_until_ms = 0
         self._read: dict[str, int] = {}
@@ -69,9 +74,16 @@ class Audited(Pair):
             key = f"{{{tag}}}w{self._serial};".encode()
             if self.client.ask(address, "SET", key, "x" * size, limit_ms=50) == OK:
                 written.add(key)
+                self._written_ms[key] = self.world.now_ms
         self.acknowledged |= written
         self.surviving |= written
         return written
+
+    def write_volatile(self) -> None:
+        """Write keys that expire during the next fault, which is no loss."""
+        for address, tag in product(self.primary.masters(), TAGS[::3]):
+            self.client.ask(address, "SET", f"{{{tag}}}session", 1, "PX", 700, limit_ms=50)
+        self.write()  # If a fault loses these keys, it also loses an audited key.
 
     def in_memory(self, state: Any) -> set[bytes]:
         return {key for key in self.acknowledged if state.keyspaces[0].lookup(key, 0) is not None}
@@ -100,7 +112,25 @@ class Audited(Pair):
             missing -= on_disk(disk, "diverged-" if any(one is disk for one in running) else "")
         return missing
 
+    def _excuse_normal_losses(self) -> None:
+        for site in self.sites.values():
+            for row in site.kubernetes.status.get("keptCopies", ()):
+                if "writes" in row and "claim" not in row and len(site.masters()) == site.fields["shards"]:
+                    own = on_disk(_disk_of(site, row), row["file"]) & self.surviving - self.served(site)
+                    times = [self._written_ms[key] for key in own]
+                    if times and max(times) - min(times) <= WINDOW_MS:
+                        self.surviving -= own
+
+    def _note_losses(self) -> None:
+        """Remember each site that reports a loss rightly, because another site may restore the writes."""
+        for site in self.sites.values():
+            is_new = site.name not in self._have_lacked and site.condition("DataLost")[0] == "True"
+            if is_new and self.standbys() and self.acknowledged - self.served(site):
+                self._have_lacked.add(site.name)
+
     def check_kept(self) -> None:
+        self._excuse_normal_losses()
+        self._note_losses()
         assert not (gone := self._vanished()), f"newest-copy-is-kept: {sorted(gone)} were destroyed"
 
     @contextmanager
@@ -126,6 +156,11 @@ class Audited(Pair):
     def check_reported(self) -> None:
         self.reaches(lambda: not self.unreported(), 6_000)
         assert not self.unreported(), f"known-loss-is-reported: {self.unreported()}"
+        if self.acknowledged <= self.served(self.primary):
+            for site in self.sites.values():
+                [lost] = [one for one in site.kubernetes.status["conditions"] if one["type"] == "DataLost"]
+                is_right = lost["status"] == "False" or site.name in self._have_lacked
+                assert is_right, f"no-loss-is-invented: {site.name}: {lost['message']}"
 
     # Time.
 

@@ -66,6 +66,7 @@ class Schedule:
         for _ in range(self.random.choice((1, 1, 1, 2))):
             if "update" in stage.spec:
                 self._step([self.begin_surge])
+            stage.write_volatile()
             self._step([*lags, *lags, self.save])
             self._step(faults)
             if self.random.random() < 0.3:

@@ -9,7 +9,6 @@ from __future__ import annotations
 import pytest
 
 from redoubt.cluster.commands.managed import status_pairs
-from redoubt.cluster.failover.notice import NOTICE_MS
 from redoubt.resp.replies import ErrorReply, Reply
 from tests.marks import SLOW_MODULE
 from tests.sim.plain_writer import PlainWriter, Service
@@ -23,6 +22,7 @@ DATABASES = (0, 3, 15)
 EXIT_MS_MAX = 12_000
 # After this time, a former master behaves like any other replica.
 SETTLED_MS = 5_200
+NOTICE_MS = 2_500  # With the default service-propagation-delay.
 
 
 def begin(seed: int, replicas: int, lag_ms: int) -> tuple[Shards, list[PlainWriter]]:
@@ -164,6 +164,24 @@ def test_with_a_hidden_cluster_a_probe_keeps_no_client_on_the_former_master() ->
     shards.world.run(NOTICE_MS + 100)
     assert shards.master_of(0) != before
     assert (earlier.is_closed, later.is_closed, operator.is_closed) == (True, True, False)
+
+
+@pytest.mark.parametrize("delay_ms", [2_000, 11_000])
+def test_a_terminating_master_waits_for_its_service_before_and_after_the_switchover(delay_ms: int) -> None:
+    shards = Shards(0, 1, 1, cluster_protocol="no")
+    before, world = shards.master_of(0), shards.world
+    for address in shards.members[0]:
+        shards.must(address, "CONFIG", "SET", "cluster-hidden", "yes", "service-propagation-delay", delay_ms)
+    world.terminate(before)
+    world.run(delay_ms)
+    assert shards.master_of(0) == before
+    world.run(delay_ms)
+    assert shards.master_of(0) != before
+    late = world.connect(before)
+    world.send(late, b"PUBLISH chat hello\r\n")
+    world.run(500)
+    assert (late.is_closed, late.inbox, shards.host(before).node is None) == (True, b"", False)
+    world.run_until(lambda: shards.host(before).exit_code == 0, 2_000, "it has exited")
 
 
 def announced() -> tuple[Shards, list[PlainWriter], str, str]:

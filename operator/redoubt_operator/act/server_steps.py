@@ -17,6 +17,7 @@ from redoubt_operator.model.actions import (
     AssignReplica,
     CancelMoves,
     CloseSlot,
+    DiscardFile,
     ForceFailover,
     Forget,
     Handover,
@@ -44,8 +45,8 @@ from redoubt_operator.servers.connections import (
 
 # A server persists a role before it replies.
 COMMAND_DEADLINE_S: Final = 3.0
-# The server aborts a switchover earlier, within half of its grace period.
-HANDOVER_DEADLINE_S: Final = 20.0
+# The server aborts a switchover earlier, even with the highest spec.network.serviceSyncSeconds.
+HANDOVER_DEADLINE_S: Final = 26.0
 # The keys of an open slot return in batches. The next reconcile migrates any remaining keys.
 KEYS_AT_ONCE: Final = 100
 KEY_BATCHES_MAX: Final = 20
@@ -185,6 +186,8 @@ def command_of(action: ServerAction) -> list[str | int]:
             return ["CLUSTER", "ADDSLOTSRANGE", *bounds]
         case Meet():
             return ["CLUSTER", "MEET", action.ip, action.port, action.bus_port]
+        case DiscardFile():
+            return ["REDOUBT", "DISCARD", action.file]
         case Forget():
             return ["CLUSTER", "FORGET", action.node_id]
         case ForceFailover():

@@ -17,7 +17,7 @@ from redoubt_operator.kubectl.table import Column, Row, lay_out
 from redoubt_operator.model.member_status import DIVERGED_FILE
 from redoubt_operator.model.names import CONTAINER, DATA_PATH, LABEL_RETIRED
 
-COLUMNS: Final = (Column("COPY"), Column("SHARD"), Column("KIND"))
+COLUMNS: Final = (Column("COPY"), Column("SHARD"), Column("KIND"), Column("WRITES"), Column("SINCE"))
 
 
 def copies_of(manifest: Json) -> dict[str, Json]:
@@ -33,7 +33,16 @@ def copies_of(manifest: Json) -> dict[str, Json]:
 def copies_page(copies: dict[str, Json], width: int | None) -> list[Text]:
     """Render the table. `width` is the terminal's width, or None for no limit."""
     rows = [
-        Row([name, str(one["shard"]), "file" if "file" in one else "volume"]) for name, one in copies.items()
+        Row(
+            [
+                name,
+                str(one["shard"]),
+                "file" if "file" in one else "volume",
+                one.get("writes", ""),
+                one.get("since", ""),
+            ]
+        )
+        for name, one in copies.items()
     ]
     return lay_out(COLUMNS, rows, width).lines
 

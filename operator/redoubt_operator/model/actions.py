@@ -332,6 +332,16 @@ class Forget:
 
 
 @dataclass(frozen=True, slots=True)
+class DiscardFile:
+    """REDOUBT DISCARD of a diverged file whose retention period has ended."""
+
+    target: ActionTarget
+    file: str
+    because: str
+    shard: int | None = None
+
+
+@dataclass(frozen=True, slots=True)
 class ForceFailover:
     """REDOUBT FAILOVER on a synced replica whose master is known to be dead. Needs a majority of votes.
 
@@ -524,6 +534,7 @@ ServerAction: TypeAlias = (
     | AddSlots
     | Meet
     | Forget
+    | DiscardFile
     | ForceFailover
     | MigrateSlots
     | CancelMoves

@@ -69,6 +69,8 @@ class MemberStatus:
     diverged_full: bool = False  # There may be no room for another file.
     discarded_ms: int = 0  # When this process last gave up writes in a full sync.
     discarded_file: str = ""  # The file that has these writes.
+    discarded_bytes: int = -1  # Their size. 0 if unknown, and -1 for a server without REDOUBT DISCARD.
+    diverged_in_window: str = ""  # The last file, if it has no more than a failover normally leaves behind.
     history: str = ""  # Comma-separated `stream@offset`: where each replication stream of the data ends.
     last_write: str = ""  # `stream@offset`
     silent_replicas: int = 0  # Linked replicas that have stopped acknowledging.

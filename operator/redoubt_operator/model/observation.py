@@ -276,6 +276,7 @@ class HostNode:
     external_ip: str = ""
     zone: str = ""
     is_given_up: bool = False  # Kubernetes evicts the Pods of this unready node when their tolerations end.
+    is_drifted: bool = False  # Karpenter replaces this node as soon as the budgets allow an eviction.
 
 
 # --- Servers ----------------------------------------------------------------------------------------------

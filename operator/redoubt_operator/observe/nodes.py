@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import time
+from dataclasses import replace
 from typing import Final
 
 from redoubt_operator.kube.client import Kube
@@ -25,6 +26,7 @@ from redoubt_operator.model.observation import (
     Unknown,
 )
 from redoubt_operator.observe import projection
+from redoubt_operator.observe.node_claims import NodeClaims
 from redoubt_operator.observe.objects import or_unknown
 
 NODE_MISSING_S: Final = 40.0  # The Pod garbage collector waits equally long.
@@ -35,6 +37,7 @@ class NodeReader:
 
     def __init__(self, kube: Kube, *, watch_nodes: bool) -> None:
         self._kube = kube
+        self._claims = NodeClaims(kube)
         self._watch_nodes = watch_nodes
         # When each Node was first found missing, on the monotonic clock.
         self._missing_since: dict[Key, dict[str, float]] = {}
@@ -66,5 +69,6 @@ class NodeReader:
             if isinstance(node, Unknown):
                 return node
             if node is not None:
-                nodes.append(projection.host_node(node, zone_label))
+                is_drifted = await self._claims.is_drifted(node, time.monotonic())
+                nodes.append(replace(projection.host_node(node, zone_label), is_drifted=is_drifted))
         return tuple(nodes)

@@ -30,12 +30,14 @@ from redoubt_operator.plan.backup.volume_adoption import annotate_volumes
 from redoubt_operator.plan.config.availability_zone import reconcile_availability_zones
 from redoubt_operator.plan.config.config_map import reconcile_config_map
 from redoubt_operator.plan.config.live_config import Difference, reconcile_live_config
+from redoubt_operator.plan.config.service_delay import reconcile_service_delay, with_service_sync
 from redoubt_operator.plan.config.standalone import reconcile_standalone
 from redoubt_operator.plan.config.user_limits import reconcile_user_limits
 from redoubt_operator.plan.copies.guard import guard
 from redoubt_operator.plan.copies.ledger import record_discarded_writes
 from redoubt_operator.plan.copies.newer_copy import prefer_newer_copy
 from redoubt_operator.plan.copies.report import report_deleted_volumes
+from redoubt_operator.plan.copies.retention import expire_copies
 from redoubt_operator.plan.core.draft import WAITING_S, Draft
 from redoubt_operator.plan.core.origin import may_replace_original, without_sites_of_original
 from redoubt_operator.plan.core.view import ClusterView, Shard
@@ -130,7 +132,7 @@ def plan(
     step = next_topology_step(spec, seen, seen.claims)
     spec = without_sites_of_original(step.spec, seen)
     user_spec, spec = spec, with_autoscaled_size(spec, seen)
-    spec = with_bootstrap_access(spec, seen)
+    spec = with_service_sync(with_bootstrap_access(spec, seen), seen)
     effective = with_tls_phase(with_mounted_secret(spec, seen), seen, seen.pods, now_s)
     view = reported = build_view(effective, seen, seen.pods, seen.claims)
     if (corrected := without_deposed_masters(reported, now_s)) is not seen:
@@ -182,6 +184,7 @@ def _run_rules(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: float)
     reconcile_user_limits(spec, view, draft)
     reconcile_standalone(spec, view, draft)
     reconcile_availability_zones(spec, view, draft)
+    reconcile_service_delay(spec, view, draft)
     overridden = handle_override_request(view, draft, now_s)
     if should_hibernate(spec, view, draft, now_s):
         reconcile_services(spec, view, draft, assign_addresses(spec, view, now_s))
@@ -224,6 +227,7 @@ def _run_rules(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: float)
     replace_outdated_pods(spec, view, draft, now_s)
     spread_masters(spec, view, draft, now_s)
     move_members(spec, view, draft, now_s)
+    expire_copies(spec, view, draft, now_s)
 
     # Client access. The Services come after every rule that can change a master.
     reconcile_sentinel_port(spec, view, draft)

@@ -57,12 +57,31 @@ class Network:
             max_length=128,
         ),
     )
+    service_sync_seconds: int | None = field(
+        default=None,
+        metadata=about(
+            "`minSyncPeriod` of kube-proxy, for which planned work waits. If unset, 10 on GKE and 1 "
+            "elsewhere.",
+            minimum=1,
+            maximum=15,
+        ),
+    )
     zone_local_reads: bool = field(
         default=False,
         metadata=about(
             "Makes the Service `<cluster>-replicas` prefer the client's zone. Needs Kubernetes 1.31."
         ),
     )
+
+    @property
+    def propagation_s(self) -> int:
+        """The time until every node follows a changed Service. The EndpointSlice controller adds a second."""
+        return (self.service_sync_seconds or 1) + 1
+
+    @property
+    def extra_propagation_s(self) -> int:
+        """The part of `propagation_s` for which the default timeouts leave no room."""
+        return self.propagation_s - Network().propagation_s
 
     @property
     def may_use_secondary_ip(self) -> bool:

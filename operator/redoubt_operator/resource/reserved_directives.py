@@ -61,9 +61,10 @@ WITHHELD: Final = frozenset(
         "external-port",
         "sentinel-master-name",
         "sentinel-port",
-        # Set by `spec.network.stableAddresses`.
+        # Set by `spec.network`.
         "redirect-port",
         "stable-addresses",
+        "service-propagation-delay",
         # Set by `spec.durability`.
         "synchronous-fsync",
         "synchronous-replicas",

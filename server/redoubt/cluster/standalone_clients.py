@@ -48,8 +48,8 @@ WITHOUT_SLOTS: Final = ErrorReply(
     b"LOADING Redoubt is waiting for its slots (CLUSTER ADDSLOTSRANGE 0 16383): with cluster-protocol no, "
     b"a master must own all slots"
 )
-# Names and Services may point to the former master for this long after a failover.
-SUCCESSION_MS: Final = 5_000
+# The operator changes a Service within this time after a failover. The change must then propagate.
+SUCCESSION_MS: Final = 3_000
 # The delay before a late writer is disconnected. Three remaining attempts then cover more than half a second.
 LATE_WRITE_MS: Final = 200
 # A new connection gets this long for its first command. redis-py retries a handshake and a command, but fails
@@ -122,7 +122,8 @@ class StandaloneClients:
         return self._is_late(self.state.now_ms)
 
     def _is_late(self, connected_ms: int) -> bool:
-        return self.succeeded_ms != 0 and connected_ms < self.succeeded_ms + SUCCESSION_MS
+        moved_ms = self.succeeded_ms + SUCCESSION_MS + self.state.config.service_propagation_delay
+        return self.succeeded_ms != 0 and connected_ms < moved_ms
 
     def _lacks_slots(self) -> bool:
         myself = self.topology.myself

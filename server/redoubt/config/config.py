@@ -32,6 +32,8 @@ PERCENTILES: Final = [50.0, 99.0, 99.9]
 OOM_SCORES: Final = [0, 200, 800]  # The Redis defaults for a master, a replica and a save child.
 NO_WORDS: Final[list[str]] = []
 AUDITED_EVENTS: Final[list[str]] = ["login", "failed-login", "denial", "admin"]
+# By default, the EndpointSlice controller and kube-proxy can each delay a change of a Service by a second.
+SERVICE_DELAY_MS: Final = 2_000
 NO_HOSTS: Final[dict[str, tuple[str, str]]] = {}
 NO_ADDRESSES: Final[dict[str, tuple[str, int]]] = {}
 NO_USER_LIMITS: Final[dict[str, dict[str, int]]] = {}
@@ -393,6 +395,7 @@ class Config:
     await_role: bool = False
     external_port: int = 0
     external_addresses: dict[str, tuple[str, int]] = NO_ADDRESSES
+    service_propagation_delay: int = SERVICE_DELAY_MS
     stable_addresses: dict[str, tuple[str, str]] = NO_HOSTS
     redirect_port: int = 0
     sentinel_port: int = 0
@@ -458,6 +461,11 @@ class Config:
         `cluster_enabled` alone only means that the node has a cluster bus, a node ID and an assigned role.
         """
         return self.cluster_enabled and self.cluster_protocol
+
+    @property
+    def extra_service_delay_ms(self) -> int:
+        """The part of the delay of a Service for which the default timeouts leave no room."""
+        return max(0, self.service_propagation_delay - SERVICE_DELAY_MS)
 
     @property
     def hides_cluster(self) -> bool:

@@ -209,6 +209,10 @@ class ReplicationHook:
     def replies_dropped(self) -> None:
         """Note that no client gets a reply to this iteration's writes, so losing them is no data loss."""
 
+    def discard_diverged(self, name: str) -> bool:
+        """Delete a diverged file. Return whether the file exists."""
+        return False
+
     def copy_status(self) -> list[tuple[str, str | int]]:
         """Return the fields of REDOUBT STATUS about writes that may exist only on this node."""
         return []

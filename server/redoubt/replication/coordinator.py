@@ -102,6 +102,9 @@ class Replication(ReplicationHook):
     def history_text(self) -> str:
         return self.stream.history().text()
 
+    def discard_diverged(self, name: str) -> bool:
+        return self.replica.diverged_files.remove(name)
+
     def copy_status(self) -> list[tuple[str, str | int]]:
         files, in_sync = self.replica.diverged_files, self.master.in_sync.replicas()
         return [
@@ -109,6 +112,8 @@ class Replication(ReplicationHook):
             ("diverged-full", int(files.is_full())),
             ("discarded-ms", files.discarded_ms),
             ("discarded-file", files.discarded_file),
+            ("discarded-bytes", files.discarded_bytes),
+            ("diverged-in-window", files.in_window),
             ("history", self.history_text()),
             ("last-write", self.stream.last_write().text()),
             ("silent-replicas", self.master.silent_replicas(self.state.now_ms - REPLICA_SILENT_MS)),
@@ -406,6 +411,9 @@ class Replication(ReplicationHook):
         if self._is_resyncing():
             self.state.wake(self._resync_job)
         self.replica.diverged_files.tick(now_ms)
+        self.replica.loss_window.tick(
+            self.stream.written_offset, self.state.config.cluster_node_timeout, now_ms
+        )
         self.master.tick(now_ms)
         self.failover.tick(now_ms)
         if self.synchronous.is_on:

@@ -4,8 +4,8 @@ A partitioned master may have accepted writes that the promoted replica never sa
 returns as a replica, a full sync would destroy those writes. The dataset is therefore saved first, in time
 slices, while the full sync waits. This applies only in cluster mode.
 
-The name has the config epoch under which the data was written, and a number if that name is taken. Only a
-person deletes such a file. The free disk space and diverged-file-max-size limit each new file.
+The name has the config epoch under which the data was written, and a number if that name is taken. The server
+deletes such a file only on request. The free disk space and diverged-file-max-size limit each new file.
 """
 
 from __future__ import annotations
@@ -45,6 +45,8 @@ class DivergedFiles(FileJob):
         # When this process last gave up writes, and the file that has them, if any.
         self.discarded_ms = 0
         self.discarded_file = ""
+        self.discarded_bytes = 0  # Of the replication stream. 0 if unknown.
+        self.in_window = ""  # The last file, if its own writes are within the window of loss_window.py.
         self._found: list[str] = []
         self._is_scanning = False
         self._scanned_ms = 0
@@ -68,12 +70,23 @@ class DivergedFiles(FileJob):
         return bool(self.names) and self.room_bytes() <= used_memory(self.state.keyspaces)
 
     def add(self, name: str) -> None:
+        self.in_window = ""
         self._found.append(name)  # A running scan may have missed the file.
         self._list([*self.names, name])
 
-    def note_loss(self, name: str) -> None:
+    def remove(self, name: str) -> bool:
+        """Delete a file. Return whether it is one of the diverged files."""
+        if name not in self.names:
+            return False
+        log.warning("Deleting the diverged file %s on request", name)
+        self.state.request(RemoveFile(f"{self.state.config.dir}/{name}"))
+        self.scan()
+        return True
+
+    def note_loss(self, name: str, size_bytes: int = 0) -> None:
         """Record that writes leave the dataset. `name` is empty if no file has them."""
         self.discarded_ms, self.discarded_file = self.state.unix_ms(), name
+        self.discarded_bytes = size_bytes
 
     def tick(self, now_ms: int) -> None:
         if self.names and not self._is_scanning and now_ms - self._scanned_ms >= SCAN_INTERVAL_MS:

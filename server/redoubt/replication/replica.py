@@ -14,6 +14,7 @@ from redoubt.replication.discard import Discard
 from redoubt.replication.diverged import DivergedFiles, DivergedSave
 from redoubt.replication.gates import refresh_gates
 from redoubt.replication.history import History, Verdict
+from redoubt.replication.loss_window import IN_FLIGHT_BYTES_MAX, LossWindow, missing_bytes
 from redoubt.replication.master import Master
 from redoubt.replication.older_replicas import OlderReplicas
 from redoubt.replication.stream import NO_REPLID
@@ -35,6 +36,8 @@ class Replica:
         # cannot get.
         self._verdict = Verdict.UNKNOWN
         self._preserved_write = ""
+        self.loss_window = LossWindow()
+        self._offered = History([])
         self.discard = Discard()
         self.failed_commands = 0
         # Why the last full sync did not fit in memory. Empty after a successful full sync.
@@ -81,6 +84,7 @@ class Replica:
     def must_preserve(self, offered_offset: int, offered: History) -> bool:
         """Return whether a full sync would destroy writes that may exist only here."""
         write = self.stream.last_write()
+        self._offered = offered
         self._verdict = offered.judge(self.stream.history().locate(self.stream.acknowledged_offset()))
         if self.state.cluster is None or not any(map(len, self.state.keyspaces)):
             return False
@@ -101,8 +105,14 @@ class Replica:
         # After a crash, the files can end with writes whose replies were never sent.
         was_acknowledged = replication.has_own_writes and stream.written_offset > stream.own_offset
         is_promised = not (replication.is_standby or replication.synchronous.settings().replicas)
+        size_bytes = missing_bytes(self._offered, stream.last_write())
         if self._verdict is Verdict.LACKS and is_promised and (was_acknowledged or not name):
-            self.diverged_files.note_loss(name)
+            self.diverged_files.note_loss(name, size_bytes)
+        if was_acknowledged:
+            is_normal = self.loss_window.covers(stream.history(), self._offered, stream.own_offset)
+        else:
+            is_normal = 0 < size_bytes <= IN_FLIGHT_BYTES_MAX
+        self.diverged_files.in_window = name if is_normal and not replication.is_standby else ""
         self._preserved_write = stream.last_write().text()
         self.diverged_save = None
         self.is_expendable = True

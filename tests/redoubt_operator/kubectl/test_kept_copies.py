@@ -21,7 +21,7 @@ set -o pipefail
 def api():
     api = FakeApi()
     rows = [
-        {"shard": 0, "pod": "cache-0-0", "file": "diverged-1.rdb"},
+        {"shard": 0, "pod": "cache-0-0", "file": "diverged-1.rdb", "writes": "Recent", "since": "noon"},
         {"shard": 1, "claim": "data-cache-1-0"},
     ]
     api.put(f"{CLUSTERS}/cache", {"spec": {}, "status": {"keptCopies": rows}})
@@ -40,7 +40,8 @@ def copies(api, tmp_path, capsys, monkeypatch):
 
 
 def test_a_listed_file_is_fetched_once_and_then_discarded(copies, tmp_path):
-    assert copies().output.split()[3:] == [FILE, "0", "file", "data-cache-1-0", "1", "volume"]
+    rows = [line.split() for line in copies().output.splitlines()[1:]]
+    assert rows == [[FILE, "0", "file", "Recent", "noon"], ["data-cache-1-0", "1", "volume"]]
     assert copies("--fetch", FILE).status == 0
     assert "File exists" in copies("--fetch", FILE).errors
     assert copies("--discard", FILE).status == 0

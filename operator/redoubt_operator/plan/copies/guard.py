@@ -11,6 +11,7 @@ from redoubt_operator.model import names
 from redoubt_operator.model.actions import Action, DeleteClaim, DeletePod, PatchClaim
 from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.timestamps import rfc3339
+from redoubt_operator.plan.copies.normal_loss import normal_writes
 from redoubt_operator.plan.core.conditions import CACHE_POLICIES
 from redoubt_operator.plan.core.containment import contained_stores, diverged_files, is_redundant
 from redoubt_operator.plan.core.deletion_hints import deletion_hint, kept_files_hint
@@ -30,7 +31,7 @@ def guard(spec: ClusterSpec, view: ClusterView, now_s: float, action: Action) ->
     if isinstance(action, DeleteClaim):
         return action if is_redundant(shard, action.claim) else _retirement(shard, action, now_s)
     server = next(one for one in shard.servers if one.pod.uid == action.uid)
-    return _objection(spec, shard, server) or action
+    return _objection(spec, view, shard, server) or action
 
 
 def _retirement(shard: Shard, action: DeleteClaim, now_s: float) -> PatchClaim | None:
@@ -45,7 +46,7 @@ def _retirement(shard: Shard, action: DeleteClaim, now_s: float) -> PatchClaim |
     return PatchClaim(action.claim, action.uid, action.resource_version, patch, because, shard.index)
 
 
-def _objection(spec: ClusterSpec, shard: Shard, server: Server) -> Blocker | None:
+def _objection(spec: ClusterSpec, view: ClusterView, shard: Shard, server: Server) -> Blocker | None:
     pod = server.pod
     is_claim_deleted = any(one.name == pod.claim and one.is_terminating for one in shard.claims)
     keeps_files = bool(pod.claim) and not is_claim_deleted
@@ -53,6 +54,7 @@ def _objection(spec: ClusterSpec, shard: Shard, server: Server) -> Blocker | Non
     if (keeps_files and is_persistent) or server.state in (ServerState.LOST, ServerState.STARTING):
         return None
     files = () if keeps_files else diverged_files(shard, server.store)
+    files = tuple(one for one in files if not normal_writes(view, shard, server.store, one))
     # A cache may drop any key, and a synchronous shard never acknowledged what a failover has left behind.
     is_disposable = spec.memory.eviction_policy in CACHE_POLICIES or (shard.is_synchronous and not spec.sites)
     if files and not is_disposable:

@@ -80,7 +80,9 @@ def record_discarded_writes(view: ClusterView, draft: Draft) -> None:
         for server in shard.servers:
             if server.status and discarded_at(server) not in ("", reported.get(server.pod.name)):
                 file = server.status.discarded_file
-                text = f"Pod {server.pod.name} had writes that shard {shard.index} no longer serves."
+                size_bytes = server.status.discarded_bytes
+                amount = f"{size_bytes:,} bytes of " if size_bytes > 0 else ""
+                text = f"Pod {server.pod.name} had {amount}writes that shard {shard.index} no longer serves."
                 where = f"They are in its file {file}." if file else UNSAVED
                 draft.discards.append((shard.index, f"{text} {where}"))
 

@@ -126,7 +126,8 @@ def grace_period_s(spec: ClusterSpec) -> int:
     """Return the time between SIGTERM and SIGKILL. A kill during the final snapshot loses recent writes."""
     saved_bytes = 0 if spec.persistence_mode is PersistenceMode.NONE else maxmemory_bytes(spec) or 0
     needed_s = min(GRACE_PERIOD_S // 2 + saved_bytes // SAVED_BYTES_PER_S, GRACE_PERIOD_S_MAX)
-    return spec.pod_template.termination_grace_period_seconds or max(needed_s, GRACE_PERIOD_S)
+    services_s = 2 * spec.network.extra_propagation_s  # Before the switchover, and before the exit.
+    return spec.pod_template.termination_grace_period_seconds or max(needed_s, GRACE_PERIOD_S) + services_s
 
 
 def image_of(spec: ClusterSpec, meta: ClusterMeta) -> str:

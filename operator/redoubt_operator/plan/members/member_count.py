@@ -67,8 +67,14 @@ def needs_temporary_replica(spec: ClusterSpec, view: ClusterView, shard: Shard) 
     if shard.master is None:
         return False
     if shard.is_synchronous and spec.replicas_per_shard == spec.durability.replicas:
-        return any(must_be_replaced(view, one) for one in shard.staying)
-    return spec.replicas_per_shard == 0 and must_be_replaced(view, shard.master)
+        return any(_will_leave(view, one) for one in shard.staying)
+    return spec.replicas_per_shard == 0 and _will_leave(view, shard.master)
+
+
+def _will_leave(view: ClusterView, server: Server) -> bool:
+    """A drifted node still accepts Pods, so the additional replica only lets Karpenter begin its drain."""
+    host = view.host(server)
+    return must_be_replaced(view, server) or (host is not None and host.is_drifted)
 
 
 def _members_for_proof(spec: ClusterSpec, shard: Shard) -> int:

@@ -51,6 +51,11 @@ LINK_DOWN_S: Final = 60.0  # Links reconnect within a second. A full sync does n
 UNREACHABLE_S: Final = 5.0  # A server that is unreachable for longer is reported.
 
 SIDECAR_HINT: Final = "Correct the container in spec.podTemplate, or in the webhook that injects it."
+WRONG_NAME: Final = "Hostname mismatch"  # The fixed text of Python's ssl module.
+CERTIFICATE_HINT: Final = (
+    "If the certificate has just changed, as after a restore, wait up to 3 minutes for the Pod to load it. "
+    "Otherwise check the names in the certificate."
+)
 # The fixed texts of kube-scheduler, in lower case, for obstacles that a new volume does not remove.
 NO_ROOM: Final = ("insufficient ", "too many pods", "free ports", "affinity rules", "topology spread")
 CREATING: Final = ("ContainerCreating", "PodInitializing")
@@ -347,12 +352,13 @@ def _report_unreachable(view: ClusterView, shard: Shard, server: Server, draft: 
         draft.block(_password_unknown(view, server))
         return
     found, where = _kubelet_diagnosis(view, server)
+    is_misnamed = WRONG_NAME in server.answer.reason
     draft.block(
         Blocker(
             BlockerReason.NOT_ANSWERING,
             f"Pod {server.pod.name} is running but unreachable ({server.answer.reason}). {found} "
             f"{describe_copies(shard)}",
-            f"{where} {deletion_hint(shard, [server])}",
+            CERTIFICATE_HINT if is_misnamed else f"{where} {deletion_hint(shard, [server])}",
             server.shard,
             is_transient=is_booting(server, now_s),
             since_s=server.pod.container.started_at_s,

@@ -5,7 +5,7 @@ operator never deletes an address, because an idle client may remember it for an
 
 1. A vacant address leads to the redirect port of other members.
 2. A new member takes a vacant address once its server replies. The Service then selects that member.
-3. After `PROPAGATION_S`, every node forwards to the member, and the servers advertise the address.
+3. After `Network.propagation_s`, every node forwards to the member, and the servers advertise the address.
 4. The address becomes vacant when the member is terminating and no longer a master.
 5. The next member waits for that server to exit, because clients reuse their connections to an address.
 
@@ -16,7 +16,6 @@ import itertools
 import json
 from collections.abc import Iterator, Mapping
 from dataclasses import asdict, dataclass, replace
-from typing import Final
 
 from redoubt_operator.model import names
 from redoubt_operator.model.certificate import Certificate
@@ -24,9 +23,6 @@ from redoubt_operator.model.observation import Certificates, Manifest, Unknown
 from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Shard
 from redoubt_operator.resource.directives import STABLE_ADDRESSES
 from redoubt_operator.resource.spec import ClusterSpec
-
-# The EndpointSlice controller and kube-proxy can each delay a change of a Service by a second.
-PROPAGATION_S: Final = 2.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,9 +69,9 @@ class Address:
     def annotation(self) -> str:
         return json.dumps(asdict(self.holder), separators=(",", ":"))
 
-    def has_propagated(self, now_s: float) -> bool:
+    def has_propagated(self, spec: ClusterSpec, now_s: float) -> bool:
         """Return whether a new connection to the address reaches the member from every node."""
-        return self.is_written and 0 < self.holder.since_s <= now_s - PROPAGATION_S
+        return self.is_written and 0 < self.holder.since_s <= now_s - spec.network.propagation_s
 
 
 def assign_addresses(spec: ClusterSpec, view: ClusterView, now_s: float) -> tuple[Address, ...]:

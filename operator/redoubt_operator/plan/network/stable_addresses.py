@@ -18,7 +18,7 @@ from redoubt_operator.model.observation import Manifest, Unknown
 from redoubt_operator.plan.core.draft import SOON_S, WAITING_S, Blocker, Draft, target
 from redoubt_operator.plan.core.view import ClusterView
 from redoubt_operator.plan.manifests.objects import owned_object
-from redoubt_operator.plan.network.address_holders import PROPAGATION_S, Address, mounted_certificate
+from redoubt_operator.plan.network.address_holders import Address, mounted_certificate
 from redoubt_operator.resource.directives import REDIRECT_PORT, STABLE_ADDRESSES
 from redoubt_operator.resource.spec import ClusterSpec
 from redoubt_operator.resource.topology import Topology
@@ -41,21 +41,21 @@ def advertise_stable_addresses(
     if isinstance(view.seen.services, Unknown):
         return
     is_on = spec.network.stable_addresses
-    entries = _entries(addresses, now_s) if is_on else {}
+    entries = _entries(spec, addresses, now_s) if is_on else {}
     listed = [*entries.values(), *_kept_entries(view, addresses, entries.values())] if is_on else []
     port = names.PORT_REDIRECT if addresses or is_on else 0
     advertised = _send({REDIRECT_PORT: str(port), STABLE_ADDRESSES: " ".join(sorted(listed))}, view, draft)
     if not is_on:
         return
     for one in addresses:
-        if one.is_written and one.holder.since_s and not one.has_propagated(now_s):
-            draft.requeue(max(SOON_S, one.holder.since_s + PROPAGATION_S - now_s))
+        if one.is_written and one.holder.since_s and not one.has_propagated(spec, now_s):
+            draft.requeue(max(SOON_S, one.holder.since_s + spec.network.propagation_s - now_s))
     _await_certificate(view, addresses, draft, now_s)
     if _is_blocked(view, addresses, draft):
         return
     if any(not one.member.is_staying for one in addresses if one.member):
         draft.requeue(SOON_S)  # No watch event reports the end of a terminating master's switchover.
-    propagated = {one.holder.pod_uid for one in addresses if one.has_propagated(now_s)}
+    propagated = {one.holder.pod_uid for one in addresses if one.has_propagated(spec, now_s)}
     for server in view.reachable_servers:
         if server.is_staying and not (
             server.pod.uid in propagated and entries.get(server.pod.uid) in advertised
@@ -105,7 +105,7 @@ def _service(spec: ClusterSpec, view: ClusterView, address: Address, primary: Ma
     return manifest
 
 
-def _entries(addresses: Iterable[Address], now_s: float) -> dict[str, str]:
+def _entries(spec: ClusterSpec, addresses: Iterable[Address], now_s: float) -> dict[str, str]:
     """Return the entries of `stable-addresses` by Pod UID.
 
     After an outage, clients are already retrying, and would keep any Pod IP that they saw for a moment. An
@@ -115,7 +115,7 @@ def _entries(addresses: Iterable[Address], now_s: float) -> dict[str, str]:
         one.member.pod.uid: f"{one.member.node_id}={one.hosts}"
         for one in addresses
         if one.member and one.member.node_id and one.ip and one.is_written and one.holder.since_s
-        if one.holder.is_early or one.has_propagated(now_s)
+        if one.holder.is_early or one.has_propagated(spec, now_s)
     }
 
 

@@ -89,7 +89,7 @@ def build_status(
     now_s: float,
 ) -> tuple[dict[str, Any], tuple[RecordEvent, ...]]:
     """Return the complete status and the Events that report its changes."""
-    seen, kept = view.seen, kept_copies(spec, view)
+    seen, kept = view.seen, kept_copies(spec, view, now_s)
     conditions = (
         *with_hibernation_conditions(
             (

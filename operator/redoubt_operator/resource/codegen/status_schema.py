@@ -477,6 +477,8 @@ def _kept_copies_schema() -> Schema:
         "claim": text("Name of the PersistentVolumeClaim."),
         "pod": text("Pod that has the file."),
         "file": text("Diverged file in `/data`. Absent if the whole volume is kept."),
+        "since": text("Start of the retention period."),
+        "writes": text("`InFlight` or `Recent` if the file has only the normal loss of a failover."),
     }
     return {
         "type": "array",

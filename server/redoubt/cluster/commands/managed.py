@@ -379,13 +379,27 @@ def handover(ctx: Session, argv: list[bytes]) -> Reply:
         cluster.state,
         cluster.topology,
         cluster.manual_failover,
-        ctx.state.now_ms + SWITCHOVER_TIMEOUT_MS,
+        ctx.state.now_ms + SWITCHOVER_TIMEOUT_MS + ctx.state.config.extra_service_delay_ms,
         wanted,
     )
     if not switchover.tick(ctx.state.now_ms):
         return outcome(switchover)
     cluster.role.switchovers.append(SwitchoverWaiter(ctx, switchover))
     return NO_REPLY
+
+
+@command(
+    "REDOUBT DISCARD",
+    "file",
+    group=CLUSTER,
+    flags=ADMIN | NOSCRIPT | STALE | NO_MULTI,
+    since="7.2.0",
+    complexity="O(1)",
+    summary="Delete a diverged file.",
+)
+def discard(ctx: Session, argv: list[bytes]) -> Reply:
+    _managed_cluster(ctx)
+    return int(ctx.state.replication.discard_diverged(argv[2].decode("latin-1")))
 
 
 def _breaks_tie(cluster: Cluster, options: list[bytes]) -> bool:

@@ -58,7 +58,7 @@ class ManualFailover:
         self.gossip = gossip
         self.claims = claims
         self.election = election
-        self.notice = Notice(topology, gossip)
+        self.notice = Notice(state.config, topology, gossip)
         self.deadline_ms = 0  # 0 if no failover is in progress
         # On the master: the replica that will take over.
         self.successor: ClusterNode | None = None

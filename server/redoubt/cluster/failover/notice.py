@@ -5,8 +5,8 @@ back and fail again, and libraries without retries would report every attempt. T
 serving after it has notified its candidate, while the operator points the Service at that candidate.
 
 The candidate postpones the first command that arrives through the Service, and returns the notice. The master
-starts the switchover then, or after `NOTICE_MS`. A notice only affects timing. manual_failover.py keeps the
-switchover safe.
+starts the switchover then, or after `service-propagation-delay`. A notice only affects timing.
+manual_failover.py keeps the switchover safe.
 """
 
 from __future__ import annotations
@@ -17,9 +17,10 @@ from redoubt.cluster.bus.gossip import Gossip
 from redoubt.cluster.model.nodes import ClusterNode
 from redoubt.cluster.model.topology import Topology
 from redoubt.cluster.wire import messages
+from redoubt.config.config import Config
 
-# The EndpointSlice controller and kube-proxy can each delay a change of a Service by a second.
-NOTICE_MS: Final = 2_500
+# The operator sees a notice and changes the Service within this time.
+REACTION_MS: Final = 500
 # The candidate expects the switchover to begin within this time after a notice has run out.
 START_DELAY_MS: Final = 1_000
 
@@ -27,7 +28,8 @@ START_DELAY_MS: Final = 1_000
 class Notice:
     """The notice of a switchover, on the master and on its candidate."""
 
-    def __init__(self, topology: Topology, gossip: Gossip) -> None:
+    def __init__(self, config: Config, topology: Topology, gossip: Gossip) -> None:
+        self.config = config
         self.topology = topology
         self.gossip = gossip
         self.wait_until_ms = 0  # on the master
@@ -35,9 +37,13 @@ class Notice:
         self._sender: ClusterNode | None = None
         self._is_returned = False
 
+    def duration_ms(self) -> int:
+        """Return how long a notice runs if no client arrives at the candidate."""
+        return self.config.service_propagation_delay + REACTION_MS
+
     def give(self, candidate: ClusterNode, now_ms: int) -> None:
         """Notify a replica that it will be promoted."""
-        self.wait_until_ms = now_ms + NOTICE_MS
+        self.wait_until_ms = now_ms + self.duration_ms()
         self.gossip.ping(candidate, now_ms, messages.PING, messages.MARK_NOTICE)
 
     def heard(self, sender: ClusterNode, now_ms: int) -> None:
@@ -51,7 +57,7 @@ class Notice:
         """Return whether this replica expects its promotion."""
         if (
             self._sender is not self.topology.myself.master
-            or now_ms - self.received_ms >= NOTICE_MS + START_DELAY_MS
+            or now_ms - self.received_ms >= self.duration_ms() + START_DELAY_MS
         ):
             self._sender = None
         return self._sender is not None

@@ -31,7 +31,6 @@ from redoubt.clients import blocking, holds, keepalives
 from redoubt.clients.cluster_visibility import can_find_master
 from redoubt.cluster.bus.peer_query import PeerQuery, QueryListener
 from redoubt.cluster.failover.manual_failover import ManualFailover
-from redoubt.cluster.failover.notice import NOTICE_MS
 from redoubt.cluster.model.nodes import ClusterNode
 from redoubt.cluster.model.ports import replication_port
 from redoubt.cluster.model.topology import Topology
@@ -51,8 +50,9 @@ LINGER_MS: Final = 300
 MASTER_LINGER_MS: Final = 6_000
 REPLICA_LINGER_MS: Final = 9_000
 SUCCESSION_LINGER_MS: Final = 2_000
-# The EndpointSlice controller and kube-proxy can each delay a change of a Service by a second.
-SERVICE_LINGER_MS: Final = 3_000
+# How long a Pod waits for the operator to change its Service, and keeps answering after that has propagated.
+WITHDRAWAL_MS_MAX: Final = 3_000
+SERVICE_LINGER_MS: Final = 1_000
 # The longest wait of a client that requested a switchover.
 SWITCHOVER_TIMEOUT_MS: Final = 10_000
 NO_REPLICA: Final = ErrorReply(b"NOREPLICA no synced replica is available for the switchover")
@@ -112,7 +112,7 @@ class Switchover(QueryListener):
     def _gives_notice(self, now_ms: int) -> bool:
         """Notify the successor if a Service must move first. Return whether the notice is still running."""
         config, notice = self.state.config, self.manual_failover.notice
-        has_time = now_ms + NOTICE_MS + 2 * ATTEMPT_MS <= self.deadline_ms
+        has_time = now_ms + notice.duration_ms() + 2 * ATTEMPT_MS <= self.deadline_ms
         if self._notified is None and config.await_role and config.hides_cluster and has_time:
             self._notified = self.successor()
             if self._notified is not None:
@@ -129,9 +129,8 @@ class Switchover(QueryListener):
             # The operator withdraws the address when it changes the Service.
             if self.topology.myself.node_id in config.stable_addresses:
                 self._listed_ms = now_ms
-            return min(
-                max(self.free_ms, self._listed_ms) + SERVICE_LINGER_MS, self.free_ms + MASTER_LINGER_MS
-            )
+            changed_ms = min(max(self.free_ms, self._listed_ms), self.free_ms + WITHDRAWAL_MS_MAX)
+            return changed_ms + config.service_propagation_delay + SERVICE_LINGER_MS
         keeps_data = state.persistence.saves_at_exit() or state.log.is_on
         is_pod = self.exits and state.config.await_role and not keeps_data
         if not is_pod or not self._has_surviving_peer():

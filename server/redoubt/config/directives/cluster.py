@@ -233,6 +233,12 @@ ROWS: Final[list[Directive]] = [
         "the nodes' own addresses.",
     ),
     Directive(
+        "service-propagation-delay",
+        Integer(0, 60_000),
+        "Milliseconds until all clients follow a change of a Kubernetes Service. A switchover and a "
+        "shutdown wait for that. A delay above the default extends the timeouts of both.",
+    ),
+    Directive(
         "redirect-port",
         Integer(0, 65535),
         "Client port that answers every command with keys with `MOVED`. Forward the stable address of an "
