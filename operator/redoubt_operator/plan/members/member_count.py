@@ -22,6 +22,7 @@ from redoubt_operator.plan.auth.passwords import is_record_ours
 from redoubt_operator.plan.core.deletion_hints import retained_volumes_hint
 from redoubt_operator.plan.core.draft import SOON_S, WAITING_S, Blocker, Draft, pod_deletion
 from redoubt_operator.plan.core.messages import named
+from redoubt_operator.plan.core.pinned_members import pinned_during_drain
 from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Shard, matches_storage
 from redoubt_operator.plan.failover.candidates import is_on_cordoned_node, zone_of
 from redoubt_operator.plan.manifests import objects, pods
@@ -59,7 +60,7 @@ def _regular_members(spec: ClusterSpec, view: ClusterView, shard: Shard) -> int:
     is_adding = shard.index in view.surge.shards or bool(view.move_in(shard.index).hostnames)
     temporary = int(needs_temporary_replica(spec, view, shard) or is_adding)
     stand_ins = 0 if shard.master is None else len(view.failing_members(shard))
-    return spec.members_per_shard + max(temporary, stand_ins)
+    return spec.members_per_shard + max(temporary, stand_ins) + len(pinned_during_drain(view, shard))
 
 
 def needs_temporary_replica(spec: ClusterSpec, view: ClusterView, shard: Shard) -> bool:

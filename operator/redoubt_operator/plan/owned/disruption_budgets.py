@@ -22,6 +22,7 @@ from redoubt_operator.model.observation import NODES_NOT_WATCHED, Unknown
 from redoubt_operator.model.timestamps import seconds
 from redoubt_operator.plan.core.draft import Draft
 from redoubt_operator.plan.core.messages import named, sentences
+from redoubt_operator.plan.core.pinned_members import pinned_during_drain
 from redoubt_operator.plan.core.view import ClusterView, Server, Shard
 from redoubt_operator.plan.manifests import objects
 from redoubt_operator.plan.owned.apply import apply_missing
@@ -41,6 +42,7 @@ def reconcile_disruption_budgets(spec: ClusterSpec, view: ClusterView, draft: Dr
 def available_min(spec: ClusterSpec, view: ClusterView, shard: Shard) -> int:
     """Return a shard's minAvailable, which allows one eviction only if a replica can take over."""
     replaced = [one for one in view.failing_members(shard) if not one.pod.is_ready]
+    replaced += pinned_during_drain(view, shard)
     members = max(spec.members_per_shard, len(shard.staying) - len(replaced))
     if members == 1 and _are_drains_unseen(view) and not view.is_moving(shard.index):
         return 0

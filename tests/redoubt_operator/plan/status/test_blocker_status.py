@@ -52,9 +52,7 @@ def test_a_slow_volume_is_reported_only_after_the_grace_period(unschedulable):
     assert reasons(world) == ["PodCannotStart"]
 
 
-@pytest.mark.parametrize(
-    ("age_s", "expected"), [(29, ([], "Starting")), (30, (["NotAnswering"], "Silent"))]
-)
+@pytest.mark.parametrize(("age_s", "expected"), [(29, ([], "Starting")), (30, (["NotAnswering"], "Silent"))])
 def test_a_server_that_has_not_opened_its_port_is_starting(age_s, expected):
     world = running()
     host = world.hosts["demo-0-1"]
