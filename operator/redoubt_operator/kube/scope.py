@@ -14,10 +14,10 @@ from contextvars import ContextVar
 from typing import Final
 
 from redoubt_operator.kube.errors import ApiError
-from redoubt_operator.kube.resources import NODES, VOLUMES, Resource
+from redoubt_operator.kube.resources import NODE_CLAIMS, NODES, VOLUMES, Resource
 
-# A reconcile may read these cluster-scoped kinds, to find lost nodes and the volumes that are pinned to them.
-READABLE_EVERYWHERE: Final = frozenset({NODES, VOLUMES})
+# A reconcile may read these cluster-scoped kinds, to find lost or drifted nodes and pinned volumes.
+READABLE_EVERYWHERE: Final = frozenset({NODES, NODE_CLAIMS, VOLUMES})
 
 _namespace: Final[ContextVar[str | None]] = ContextVar("namespace", default=None)
 
