@@ -74,6 +74,7 @@ def claim_of(manifest: Mapping[str, Any]) -> Claim:
         size_requested=manifest["spec"]["resources"]["requests"]["storage"],
         class_name=manifest["spec"].get("storageClassName", "standard"),
         owner_uid=metadata.get("ownerReferences", [{}])[0].get("uid", ""),
+        request=metadata["annotations"].get(names.ANNOTATION_REQUEST, ""),
         bootstrap=metadata["annotations"][names.ANNOTATION_BOOTSTRAP],
     )
 

@@ -174,6 +174,8 @@ class Judge(World):
 
     def _judge_claim(self, action: DeleteClaim) -> None:
         claim, disk = self.volumes[action.claim]
+        if claim.phase == "Pending" and not disk.node_id:
+            return  # No server has ever run on the volume.
         master = self.master(claim.shard or 0)
         assert master is not None and master.server is not None, action
         assert master.server.offset >= disk.offset, f"a newer copy was deleted: {action.because}"

@@ -144,6 +144,15 @@ spec:
             || dyn(self.spec).?podTemplate.?resources.?limits.?memory in [dyn(oldSelf.spec).?podTemplate.?resources.?limits.?memory]
           message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
           fieldPath: .spec.podTemplate.resources.limits
+        - rule: has(self.spec.storage) || !has(oldSelf.spec.storage) || has(oldSelf.status) && has(oldSelf.status.volumeSize)
+            && oldSelf.status.volumeSize == '0'
+          message: storage cannot be removed from an existing cluster that uses its volumes
+          fieldPath: .spec
+        - rule: '!has(self.spec.storage) || !has(oldSelf.spec.storage) || !isQuantity(self.spec.storage.size)
+            || !quantity(self.spec.storage.size).isLessThan(quantity(oldSelf.spec.storage.size)) || has(oldSelf.status)
+            && has(oldSelf.status.volumeSize) && !quantity(self.spec.storage.size).isLessThan(quantity(oldSelf.status.volumeSize))'
+          message: storage.size cannot be decreased below status.volumeSize
+          fieldPath: .spec.storage.size
         properties:
           apiVersion:
             type: string
@@ -513,8 +522,7 @@ spec:
                     - rule: isQuantity(self) && self.matches('^[0-9.]')
                       message: must be a number. Write 1Gi or 1G instead of 1GB
                     maxLength: 32
-                    description: Size of each PersistentVolumeClaim. You can increase the size but not
-                      decrease it.
+                    description: Size of each PersistentVolumeClaim. Volumes can grow but not shrink.
                   className:
                     type: string
                     pattern: ^([a-z0-9][-.a-z0-9]*)?$
@@ -537,11 +545,7 @@ spec:
                 - size
                 description: Persistent storage, with one PersistentVolumeClaim for each member. If unset,
                   a member's data is lost with its Pod. Adding storage replaces the members in a rolling
-                  update. Storage cannot be removed.
-                x-kubernetes-validations:
-                - rule: '!isQuantity(self.size) || !quantity(self.size).isLessThan(quantity(oldSelf.size))'
-                  message: storage.size cannot be decreased
-                  fieldPath: .size
+                  update. Storage cannot be removed once a master uses it.
               persistence:
                 type: object
                 properties:
@@ -2550,8 +2554,6 @@ spec:
                   message: sites.self cannot change
             description: Desired state of the cluster.
             x-kubernetes-validations:
-            - rule: has(self.storage) || !has(oldSelf.storage)
-              message: storage cannot be removed from an existing cluster
             - rule: has(self.bootstrap) == has(oldSelf.bootstrap) && (!has(self.bootstrap) || self.bootstrap
                 == oldSelf.bootstrap)
               message: bootstrap is immutable, so create a new cluster to use other initial data
@@ -3216,6 +3218,10 @@ spec:
               lastValidSpec:
                 type: string
                 description: The last valid spec as JSON, which stays in effect while `spec` is invalid.
+              volumeSize:
+                type: string
+                description: Size of the smallest volume in use, or `0`.
+                maxLength: 64
               lastWorkingSpec:
                 type: string
                 description: The spec before a rolling update as JSON. New Pods use its template if the
@@ -3535,6 +3541,15 @@ spec:
             || dyn(self.spec).?podTemplate.?resources.?limits.?memory in [dyn(oldSelf.spec).?podTemplate.?resources.?limits.?memory]
           message: the memory unit m means thousandths of a byte. Write 512Mi instead of 512m
           fieldPath: .spec.podTemplate.resources.limits
+        - rule: has(self.spec.storage) || !has(oldSelf.spec.storage) || has(oldSelf.status) && has(oldSelf.status.volumeSize)
+            && oldSelf.status.volumeSize == '0'
+          message: storage cannot be removed from an existing cluster that uses its volumes
+          fieldPath: .spec
+        - rule: '!has(self.spec.storage) || !has(oldSelf.spec.storage) || !isQuantity(self.spec.storage.size)
+            || !quantity(self.spec.storage.size).isLessThan(quantity(oldSelf.spec.storage.size)) || has(oldSelf.status)
+            && has(oldSelf.status.volumeSize) && !quantity(self.spec.storage.size).isLessThan(quantity(oldSelf.status.volumeSize))'
+          message: storage.size cannot be decreased below status.volumeSize
+          fieldPath: .spec.storage.size
         properties:
           apiVersion:
             type: string
@@ -3904,8 +3919,7 @@ spec:
                     - rule: isQuantity(self) && self.matches('^[0-9.]')
                       message: must be a number. Write 1Gi or 1G instead of 1GB
                     maxLength: 32
-                    description: Size of each PersistentVolumeClaim. You can increase the size but not
-                      decrease it.
+                    description: Size of each PersistentVolumeClaim. Volumes can grow but not shrink.
                   className:
                     type: string
                     pattern: ^([a-z0-9][-.a-z0-9]*)?$
@@ -3928,11 +3942,7 @@ spec:
                 - size
                 description: Persistent storage, with one PersistentVolumeClaim for each member. If unset,
                   a member's data is lost with its Pod. Adding storage replaces the members in a rolling
-                  update. Storage cannot be removed.
-                x-kubernetes-validations:
-                - rule: '!isQuantity(self.size) || !quantity(self.size).isLessThan(quantity(oldSelf.size))'
-                  message: storage.size cannot be decreased
-                  fieldPath: .size
+                  update. Storage cannot be removed once a master uses it.
               persistence:
                 type: object
                 properties:
@@ -5941,8 +5951,6 @@ spec:
                   message: sites.self cannot change
             description: Desired state of the cluster.
             x-kubernetes-validations:
-            - rule: has(self.storage) || !has(oldSelf.storage)
-              message: storage cannot be removed from an existing cluster
             - rule: has(self.bootstrap) == has(oldSelf.bootstrap) && (!has(self.bootstrap) || self.bootstrap
                 == oldSelf.bootstrap)
               message: bootstrap is immutable, so create a new cluster to use other initial data
@@ -6607,6 +6615,10 @@ spec:
               lastValidSpec:
                 type: string
                 description: The last valid spec as JSON, which stays in effect while `spec` is invalid.
+              volumeSize:
+                type: string
+                description: Size of the smallest volume in use, or `0`.
+                maxLength: 64
               lastWorkingSpec:
                 type: string
                 description: The spec before a rolling update as JSON. New Pods use its template if the

@@ -40,6 +40,7 @@ from redoubt_operator.model.observation import (
     Unknown,
 )
 from redoubt_operator.observe.ownership import as_foreign, is_own, is_own_volume
+from redoubt_operator.plan.rollout.surge_capacity import QUOTA_EXCEEDED
 
 log = logging.getLogger(__name__)
 
@@ -72,6 +73,8 @@ async def delete_object(
     kube: Kube, action: DeletePod | DeleteClaim | DeleteBudget | DeleteService, meta: ClusterMeta
 ) -> bool:
     """Delete the object that was observed. Return False if the object is already gone."""
+    if isinstance(action, DeletePod) and action.replacement is not None:
+        await dry_run_pod(kube, action.replacement)
     match action:
         case DeletePod(uses_eviction=True):
             return await kube.evict(meta.namespace, action.pod, action.uid)
@@ -93,6 +96,18 @@ async def delete_object(
         case DeleteService():
             return await kube.delete(SERVICES, meta.namespace, action.service, action.uid)
     assert_never(action)
+
+
+async def dry_run_pod(kube: Kube, manifest: Manifest) -> None:
+    """Raise ApiError if validation or an admission controller rejects the replacement of a Pod."""
+    try:
+        await kube.request(
+            "POST", PODS, manifest["metadata"]["namespace"], query=[("dryRun", "All")], body=manifest
+        )
+    except ApiError as error:
+        # The API server checks the quota and the name last. The old Pod frees both.
+        if not error.is_conflict and QUOTA_EXCEEDED not in error.api_message:
+            raise
 
 
 async def resize_pod(kube: Kube, action: ResizePod, meta: ClusterMeta) -> None:

@@ -17,6 +17,7 @@ from redoubt_operator.kube.resources import NODES, Json
 from redoubt_operator.kubectl.clusters import read_cluster
 from redoubt_operator.kubectl.overview.related import Related, read_related_as_user
 from redoubt_operator.kubectl.staleness import Staleness, read_staleness
+from redoubt_operator.model.conditions import TLSApplied
 from redoubt_operator.model.names import PORT_METRICS
 from redoubt_operator.observe.samples import SERIES, read_series
 from redoubt_operator.resource.placement import DEFAULT_ZONE_LABEL
@@ -69,7 +70,8 @@ async def scrape_texts(kube: Kube, manifest: Json, families: Iterable[str]) -> d
     gate = asyncio.Semaphore(CONCURRENT_SCRAPES_MAX)
 
     conditions = (manifest.get("status") or {}).get("conditions") or ()
-    needs_tls = any((one["type"], one["reason"]) == ("TLSApplied", TlsMode.REQUIRED) for one in conditions)
+    reasons = (TlsMode.REQUIRED, TLSApplied.CERTIFICATE_NOT_LOADED.name)
+    needs_tls = any(one["type"] == TLSApplied.name and one["reason"] in reasons for one in conditions)
 
     async def scrape(pod: str) -> str:
         name = f"https:{pod}" if needs_tls else pod

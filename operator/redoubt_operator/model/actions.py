@@ -115,7 +115,7 @@ class DeletePod:
 
     A `grace_period_s` of None uses the Pod's own grace period, and 0 forces the deletion. An eviction
     (`uses_eviction`) respects the shard's PodDisruptionBudget, so the operator and a node drain cannot remove
-    a shard's last members at the same time.
+    a shard's last members at the same time. The Pod stays if its `replacement` fails a dry run.
     """
 
     pod: str
@@ -125,6 +125,7 @@ class DeletePod:
     grace_period_s: int | None = None
     shard: int | None = None
     uses_eviction: bool = False
+    replacement: Manifest | None = field(default=None, repr=False)
 
 
 @dataclass(frozen=True, slots=True)

@@ -152,7 +152,7 @@ class BlockerReason(DeclaredBlocker):
     )
     TLS_REFUSED = (
         BlockerType("TLSRefused", Priority.SETUP, Stalls.YES),
-        "A server rejects a TLS setting.",
+        "A server rejects a TLS setting, or has not loaded a new certificate after 5 minutes.",
         "Check the server log.",
     )
     SITE_SECRET_UNUSABLE = (
@@ -252,6 +252,17 @@ class BlockerReason(DeclaredBlocker):
         BlockerType("ReplicaNotRemoved", Priority.OPERATION, Stalls.NO, grace_s=5),
         "Too few of the remaining replicas are in sync to remove a member.",
         "Wait for the replicas to sync.",
+    )
+    MEMORY_TOO_SMALL = (
+        BlockerType("MemoryTooSmall", Priority.OPERATION, Stalls.SOMETIMES),
+        "The spec [reduces the memory](../how-to/resources.md#reduce-memory), but the data would not fit or "
+        "its size is unknown. The members keep their memory.",
+        "Revert the change, use the limit in the hint, delete keys, or add shards.",
+    )
+    VOLUME_NOT_EXPANDED = (
+        BlockerType("VolumeNotExpanded", Priority.OPERATION, Stalls.YES),
+        "A volume has not reached `storage.size` after 5 minutes.",
+        "Read the Events of the PersistentVolumeClaim, or revert the size.",
     )
     NO_HEADROOM = (
         BlockerType("NoHeadroom", Priority.OPERATION, Stalls.YES),

@@ -186,7 +186,7 @@ class UsersApplied(ConditionType):
 
 
 class TLSApplied(ConditionType):
-    """Every member runs in the TLS mode of the spec."""
+    """Every member runs in the TLS mode of the spec, with the current certificate."""
 
     on_true = ("Normal", "TLSApplied")
 
@@ -194,6 +194,7 @@ class TLSApplied(ConditionType):
     REQUIRED = Reason("Required", TRUE)
     CERTIFICATES_MISSING = Reason("CertificatesMissing", FALSE)
     MEMBERS_CHANGE = Reason("MembersChange", FALSE)
+    CERTIFICATE_NOT_LOADED = Reason("CertificateNotLoaded", FALSE)
     TURNS_OFF = Reason("TurnsOff", FALSE)
 
 

@@ -205,11 +205,17 @@ class Claim:
     is_retired: bool = False  # label redoubt.dev/retired: no member uses the volume again
     replaced: str = ""  # annotation redoubt.dev/replaced
     volume: str = ""  # The bound PersistentVolume.
-    has_source: bool = False  # The volume is provisioned from a snapshot or from another volume.
+    has_source: bool = False  # The volume comes from a snapshot, another volume or a label selector.
     selected_node: str = ""  # The node for which the volume was provisioned.
     class_name: str = ""  # spec.storageClassName, which Kubernetes fills in
     bootstrap: str = ""  # annotation redoubt.dev/bootstrapped-from, which earlier versions did not set
     metadata: CustomMetadata = field(default_factory=dict)  # Empty unless spec.objectMetadata was applied.
+    request: str = ""  # annotation redoubt.dev/storage-request, which earlier versions did not set
+
+    @property
+    def is_blank(self) -> bool:
+        """Whether the claim was never bound, and does not ask for existing data."""
+        return self.phase == "Pending" and not self.volume and not self.has_source
 
 
 @dataclass(frozen=True, slots=True)

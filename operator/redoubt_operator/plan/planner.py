@@ -65,12 +65,14 @@ from redoubt_operator.plan.members.membership import (
     report_unjoined,
 )
 from redoubt_operator.plan.members.pod_repair import repair_pods
+from redoubt_operator.plan.members.unused_claims import delete_unused_claims
 from redoubt_operator.plan.members.volume_replacement import delete_replaced_volumes
 from redoubt_operator.plan.network.address_holders import assign_addresses
 from redoubt_operator.plan.network.external_access import advertise_external_addresses
 from redoubt_operator.plan.network.sentinel import reconcile_sentinel_port
 from redoubt_operator.plan.network.services import reconcile_services
 from redoubt_operator.plan.network.stable_addresses import advertise_stable_addresses
+from redoubt_operator.plan.network.verified_names import with_verified_names
 from redoubt_operator.plan.owned.api_errors import report_api_errors
 from redoubt_operator.plan.owned.disruption_budgets import reconcile_disruption_budgets
 from redoubt_operator.plan.owned.name_conflicts import report_name_conflicts
@@ -87,6 +89,7 @@ from redoubt_operator.plan.rollout.last_working_spec import (
 from redoubt_operator.plan.rollout.maintenance import with_maintenance_window
 from redoubt_operator.plan.rollout.master_spread import spread_masters
 from redoubt_operator.plan.rollout.node_drain import move_masters_off_cordoned_nodes
+from redoubt_operator.plan.rollout.quota_release import without_passing_refusals
 from redoubt_operator.plan.rollout.rolling_update import replace_outdated_pods
 from redoubt_operator.plan.rollout.surge import with_surge
 from redoubt_operator.plan.rollout.surge_capacity import handle_surge_capacity, with_surge_capacity
@@ -94,6 +97,7 @@ from redoubt_operator.plan.rollout.topology_change import next_topology_step
 from redoubt_operator.plan.rollout.unformed_shards import update_unformed_shard
 from redoubt_operator.plan.scaling.autoscaling import autoscale, with_autoscaled_size
 from redoubt_operator.plan.scaling.hibernation import hibernate, should_hibernate
+from redoubt_operator.plan.scaling.memory_fit import with_enough_memory
 from redoubt_operator.plan.scaling.open_slots import close_open_slots
 from redoubt_operator.plan.scaling.resharding import reshard
 from redoubt_operator.plan.scaling.shard_removal import remove_empty_shards
@@ -107,6 +111,7 @@ from redoubt_operator.plan.status.cluster_status import (
     report_bad_references,
     report_invalid_spec,
 )
+from redoubt_operator.plan.status.suspect_fields import name_suspect_fields
 from redoubt_operator.plan.tls.certificates import reconcile_certificate
 from redoubt_operator.plan.tls.phases import reconcile_tls_phase, with_tls_phase
 from redoubt_operator.resource.failover import Failover
@@ -129,10 +134,12 @@ def plan(
         return _with_status(Draft(requeue_after_s=IDLE_S), seen, invalid, IDLE_S)
     if isinstance(seen.pods, Unknown) or isinstance(seen.claims, Unknown):
         return Plan((), None, WAITING_S)
+    spec, origin, too_small = with_enough_memory(spec, origin, seen, seen.pods, seen.claims)
     step = next_topology_step(spec, seen, seen.claims)
     spec = without_sites_of_original(step.spec, seen)
     user_spec, spec = spec, with_autoscaled_size(spec, seen)
     spec = with_service_sync(with_bootstrap_access(spec, seen), seen)
+    spec = with_verified_names(spec, seen)
     effective = with_tls_phase(with_mounted_secret(spec, seen), seen, seen.pods, now_s)
     view = reported = build_view(effective, seen, seen.pods, seen.claims)
     if (corrected := without_deposed_masters(reported, now_s)) is not seen:
@@ -144,6 +151,7 @@ def plan(
     working = last_working_spec(user_spec, effective, view, origin.text)
     view = with_member_move(effective, view, now_s)
     view = with_surge_capacity(effective, view, now_s)
+    view = without_passing_refusals(effective, view, now_s) if working else view
     view = with_fallback(user_spec, effective, view, working, now_s)
     view = with_surge(effective, view, now_s)
     draft.guard = partial(guard, effective, view, now_s)
@@ -154,8 +162,8 @@ def plan(
         replace(effective, failover=Failover(False)) if is_paused else effective, reported, draft
     )
     if not is_paused:
-        if step.blocker is not None:
-            draft.block(step.blocker)
+        for blocker in filter(None, (too_small, step.blocker)):
+            draft.block(blocker)
         if decisions := decide_users(spec, view):
             endpoint = client_endpoint(effective, view)
             draft.users = UserReport(decisions, endpoint, spec.object_metadata.secrets.custom)
@@ -167,6 +175,7 @@ def plan(
         autoscale(user_spec, view, draft, now_s)
     record_discarded_writes(view, draft)
     report_invalid_spec(origin, draft)
+    name_suspect_fields(draft, origin.text, working, is_new=seen.status.get("phase") == "Creating")
     status, events = build_status(spec, view, draft, differences, is_paused, now_s)
     if text := origin.text or seen.status.get(STATUS_FIELD):
         status[STATUS_FIELD] = text
@@ -243,7 +252,7 @@ def _reconcile_owned_resources(spec: ClusterSpec, view: ClusterView, draft: Draf
     report_api_errors(view, draft)
     reconcile_config_map(spec, view, draft, now_s)
     reconcile_disruption_budgets(spec, view, draft)
-    reconcile_volumes(spec, view, draft)
+    reconcile_volumes(spec, view, draft, now_s)
     reconcile_object_metadata(spec, view, draft)
 
 
@@ -252,7 +261,8 @@ def _repair_shard(
 ) -> None:
     fence_old_leaders(view, shard, draft)
     repair_pods(spec, view, shard, draft, now_s)
-    create_missing_pods(spec, view, shard, draft, now_s)
+    if not delete_unused_claims(spec, view, shard, draft):
+        create_missing_pods(spec, view, shard, draft, now_s)
     delete_replaced_volumes(spec, shard, draft)
     if is_overridden:
         resume_without_proof(view, shard, draft)

@@ -111,7 +111,7 @@ def watched_directives(spec: ClusterSpec) -> tuple[str, ...]:
     named |= dict.fromkeys((MEMORY_LIMIT, LUA_LIMIT, BACKLOG_SIZE, OUTPUT_LIMIT), "")
     named |= dict.fromkeys((user_limits.DIRECTIVE, HIDDEN, ZONE, SERVICE_DELAY), "")
     if spec.tls.mode is not TlsMode.OFF:
-        named[PARTIAL_CHAIN] = ""
+        named |= dict.fromkeys((PARTIAL_CHAIN, ENDPOINT_TYPE, HOST_NAME), "")
     if spec.durability.is_synchronous:
         named |= spec.durability.directives()
     if spec.sites is not None:

@@ -126,7 +126,7 @@ class Storage:
     size: str = field(
         default="",
         metadata=about(
-            "Size of each PersistentVolumeClaim. You can increase the size but not decrease it.",
+            "Size of each PersistentVolumeClaim. Volumes can grow but not shrink.",
             required=True,
             quantity=True,
             max_length=32,
@@ -156,6 +156,11 @@ class Storage:
             "data. `reclaim` applies to the old claim."
         ),
     )
+
+    @property
+    def request(self) -> str:
+        """The fields that a pending claim cannot change, as the claim records them."""
+        return self.size if self.class_name is None else f"{self.size},class={self.class_name}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -399,7 +404,7 @@ class ClusterSpec:
         metadata=about(
             "Persistent storage, with one PersistentVolumeClaim for each member. If unset, a member's data "
             "is lost with its Pod. Adding storage replaces the members in a rolling update. Storage cannot "
-            "be removed."
+            "be removed once a master uses it."
         ),
     )
     persistence: Persistence = field(

@@ -32,7 +32,7 @@ def spec_in_effect(manifest: Mapping[str, Any]) -> tuple[ClusterSpec | InvalidSp
     raw = manifest.get("spec") or {}
     spec = read_spec(raw)
     if isinstance(spec, ClusterSpec):
-        return spec, SpecOrigin(json.dumps(raw, sort_keys=True, separators=(",", ":")))
+        return spec, SpecOrigin(spec_text(raw))
     text = (manifest.get("status") or {}).get(STATUS_FIELD, "")
     last_valid = stored_spec(text)
     if last_valid is None:
@@ -42,6 +42,11 @@ def spec_in_effect(manifest: Mapping[str, Any]) -> tuple[ClusterSpec | InvalidSp
     if sites is not None and primary in [one.name for one in sites.members]:
         last_valid = replace(last_valid, sites=replace(sites, primary=str(primary)))
     return last_valid, SpecOrigin(text, spec.messages)
+
+
+def spec_text(raw: Mapping[str, Any]) -> str:
+    """Return a raw spec in the form that the status stores."""
+    return json.dumps(raw, sort_keys=True, separators=(",", ":"))
 
 
 def stored_spec(text: str) -> ClusterSpec | None:

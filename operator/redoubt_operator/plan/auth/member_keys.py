@@ -59,7 +59,8 @@ def members_authenticated(view: ClusterView) -> tuple[Condition, ...]:
     if _older_ips(view):
         message = (
             "Some Pods are too old to authenticate the cluster bus. Set spec.image to the current release. "
-            f"If the image is current, set the annotation {ANNOTATION_APPROVED_TEMPLATE}={TEMPLATE}."
+            f"If the image is current, add the annotation {ANNOTATION_APPROVED_TEMPLATE}={TEMPLATE} to the "
+            "manifest."
         )
         return (MembersAuthenticated.OLDER_MEMBERS(message),)
     if any(status.exempt_ips for _, status in _authenticating(view)):

@@ -29,6 +29,12 @@ def is_applied(directive: str, wanted: str, reported: str) -> bool:
     return ours == theirs
 
 
+def size_bytes(value: str) -> int | None:
+    """Parse a size such as `100mb`. Return None if the value is not a size."""
+    text = _bytes(value.lower().strip('" '))
+    return int(text) if text.isdecimal() else None
+
+
 def _events(value: str) -> set[str]:
     return set(value.strip('"').replace("A", _ALL_EVENTS))
 
@@ -41,7 +47,7 @@ def _words(directive: str, value: str) -> list[str]:
 def _bytes(word: str) -> str:
     digits = word.rstrip("bkmg")
     unit = word[len(digits) :]
-    return str(int(digits) * _UNITS[unit]) if digits.isdigit() and unit in _UNITS else word
+    return str(int(digits) * _UNITS[unit]) if digits.isdecimal() and unit in _UNITS else word
 
 
 def _decimal(word: str) -> str:

@@ -13,12 +13,12 @@ from redoubt_operator.model.actions import SetConfig
 from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.conditions import ConfigApplied
 from redoubt_operator.model.names import member_host
-from redoubt_operator.model.observation import ClusterMeta, ConfigRefusal, Unknown
+from redoubt_operator.model.observation import ConfigRefusal, Unknown
 from redoubt_operator.plan.config.container_limit import sized_for, with_sizes
 from redoubt_operator.plan.config.directive_values import is_applied
 from redoubt_operator.plan.config.ignored_directives import ignored_directive
 from redoubt_operator.plan.config.original_values import values_to_restore
-from redoubt_operator.plan.core.conditions import age_s, previous_condition
+from redoubt_operator.plan.core.conditions import CACHE_POLICIES, age_s, previous_condition
 from redoubt_operator.plan.core.draft import WAITING_S, Blocker, Draft, target
 from redoubt_operator.plan.core.view import ClusterView, Server
 from redoubt_operator.resource import directives
@@ -72,7 +72,7 @@ def reconcile_live_config(
     restored = values_to_restore(spec, view)
     for server in view.reachable_servers:
         sized = sized_for(spec, server)
-        wanted = _wanted(spec, server, view.seen.meta)
+        wanted = _wanted(spec, view, server)
         found = [
             one
             for one in _differences(server, with_sizes(restored | wanted, sized))
@@ -178,19 +178,20 @@ def _lacks_peer_hostnames(one: Difference, server: Server) -> bool:
     return wants_hostnames and not (nodes and all(node.host for node in nodes))
 
 
-def _wanted(spec: ClusterSpec, server: Server, meta: ClusterMeta) -> dict[str, str]:
+def _wanted(spec: ClusterSpec, view: ClusterView, server: Server) -> dict[str, str]:
     """Return the live directives of one member, including its hostname and its maxmemory.
 
     maxmemory follows the limit of the member's own container. During a rolling update, a Pod with the old
-    limit must not use more memory. A cache that shrinks to its target hit ratio evicts first, so that its
-    keys fit the smaller Pods.
+    limit must not use more memory. A cache that shrinks evicts first, so that its keys fit the smaller Pods.
     """
-    wanted = directives.live_directives(spec)
+    meta, wanted = view.seen.meta, directives.live_directives(spec)
     if directives.advertises_hostnames(spec):  # Newer Pods also get the hostname as an argument.
         wanted[directives.HOST_NAME] = member_host(server.pod.name, meta.name, meta.namespace)
     limit = server.pod.memory_limit_bytes
     if limit is not None and "maxmemory" not in spec.config:
-        if spec.autoscaling is not None and spec.autoscaling.target_hit_ratio_percent is not None:
+        has_target = spec.autoscaling is not None and spec.autoscaling.target_hit_ratio_percent is not None
+        is_due = server.pod.name not in view.pods_deferred
+        if has_target or (is_due and spec.memory.eviction_policy in CACHE_POLICIES):
             limit = min(limit, memory_limit_bytes(spec) or limit)
         wanted["maxmemory"] = str(maxmemory_for(spec, limit))
     return wanted

@@ -29,7 +29,8 @@ def guard(spec: ClusterSpec, view: ClusterView, now_s: float, action: Action) ->
         return action
     shard = view.shards[action.shard]
     if isinstance(action, DeleteClaim):
-        return action if is_redundant(shard, action.claim) else _retirement(shard, action, now_s)
+        is_blank = any(one.name == action.claim and one.is_blank for one in shard.claims)
+        return action if is_blank or is_redundant(shard, action.claim) else _retirement(shard, action, now_s)
     server = next(one for one in shard.servers if one.pod.uid == action.uid)
     return _objection(spec, view, shard, server) or action
 

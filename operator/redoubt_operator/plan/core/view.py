@@ -465,9 +465,9 @@ class ClusterView:
 
 
 def matches_storage(spec: ClusterSpec, claim: Claim | None) -> bool:
-    """Return whether a member's volume matches `spec.storage`. Without `spec.storage`, any member matches."""
+    """Return whether a member's volume matches `spec.storage`."""
     if spec.storage is None:
-        return True
+        return claim is None
     # A deleted claim lasts only as long as its Pod.
     return (
         claim is not None and not claim.is_terminating and spec.storage.class_name in (None, claim.class_name)

@@ -281,7 +281,7 @@ def _blank(servers: list[Server], claims: tuple[Claim, ...], seen: Observation) 
     The caller must know that the shard has run. In a new resource, a pending claim may bind to old data.
     """
     unscheduled = {one.pod.claim for one in servers if one.pod.unschedulable}
-    pending = (one for one in claims if one.phase == "Pending" and not one.volume and not one.has_source)
+    pending = (one for one in claims if one.is_blank)
     return {one.name for one in pending if one.uid in seen.warnings or one.name in unscheduled}
 
 

@@ -62,7 +62,7 @@ def promotion_unproven(view: ClusterView, shard: Shard, evidence: str, now_s: fl
     meta = view.seen.meta
     hint = sentences(
         "" if shard.is_complete else "Recover the missing members.",
-        f"Warning: `kubectl annotate rdc/{meta.name} -n {meta.namespace} --overwrite "
+        f"Warning: `kubectl annotate rdc/{meta.name} -n {meta.namespace} --field-manager=redoubt --overwrite "
         f'{ANNOTATION_ACCEPT_DATA_LOSS}="{shard.index} $(date +%s)"` resumes the shard, and loses any '
         "writes that the newest reachable copy lacks.",
     )

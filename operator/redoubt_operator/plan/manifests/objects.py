@@ -133,7 +133,10 @@ def claim(spec: ClusterSpec, meta: ClusterMeta, shard: int, serial: int) -> Mani
         {"spec": wanted},
     )
     label_member(manifest, shard, serial)
-    manifest["metadata"]["annotations"] = {names.ANNOTATION_BOOTSTRAP: names.NOT_BOOTSTRAPPED}
+    manifest["metadata"]["annotations"] = {
+        names.ANNOTATION_BOOTSTRAP: names.NOT_BOOTSTRAPPED,
+        names.ANNOTATION_REQUEST: spec.storage.request,
+    }
     # Argo CD before version 3 tracks an application's objects by this label. Argo CD would prune an ownerless
     # volume that has the label, including the data.
     del manifest["metadata"]["labels"][names.LABEL_INSTANCE]

@@ -13,6 +13,7 @@ from redoubt_operator.plan.core.view import ClusterView
 
 # Fixed phrases of the API server, each with its hint. The first match wins.
 HINTS: Final = (
+    ("requests.storage=", "Raise the ResourceQuota, or reduce spec.storage.size."),
     (
         "exceeded quota",
         "Raise the ResourceQuota, or reduce spec.resources, spec.replicasPerShard or spec.shards.",
@@ -22,7 +23,7 @@ HINTS: Final = (
     ("admission webhook", "Meet the admission webhook's policy, or exempt the cluster's objects from it."),
     (
         "must support resize",
-        "Set allowVolumeExpansion in the StorageClass, or change spec.storage.className.",
+        "Set allowVolumeExpansion in the class, change spec.storage.className, or revert spec.storage.size.",
     ),
     ("per Container is", "Keep spec.resources within the namespace's LimitRange."),
     ("per PersistentVolumeClaim is", "Keep spec.storage.size within the namespace's LimitRange."),

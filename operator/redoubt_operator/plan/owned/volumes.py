@@ -1,22 +1,66 @@
 """Reconcile the owner and the size of each PersistentVolumeClaim.
 
-Only `storage.reclaim: Delete` gives a claim an owner reference. Claims grow and never shrink.
+Only `storage.reclaim: Delete` gives a claim an owner reference. Claims grow and never shrink. An
+expansion is complete only when the claim reports the capacity.
 """
 
+from typing import Final
+
 from redoubt_operator.model.actions import PatchClaim
+from redoubt_operator.model.blockers import BlockerReason
+from redoubt_operator.model.conditions import Reconciling
 from redoubt_operator.model.observation import Claim
-from redoubt_operator.plan.core.draft import WAITING_S, Draft
-from redoubt_operator.plan.core.view import ClusterView
+from redoubt_operator.plan.core.conditions import age_s
+from redoubt_operator.plan.core.draft import UNHURRIED_S, WAITING_S, Blocker, Draft
+from redoubt_operator.plan.core.view import ClusterView, matches_storage
 from redoubt_operator.plan.manifests import objects
 from redoubt_operator.resource import quantity
 from redoubt_operator.resource.spec import ClusterSpec, Reclaim
 
+EXPANSION_S: Final = 300.0  # A cloud disk and its file system grow within about two minutes.
 
-def reconcile_volumes(spec: ClusterSpec, view: ClusterView, draft: Draft) -> None:
+
+def reconcile_volumes(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: float) -> None:
     """Patch each PersistentVolumeClaim whose owner or size differs from the spec."""
     for shard in view.shards:
         for claim in (*shard.claims, *(one for one in shard.retired if one.replaced)):
             _reconcile_claim(spec, view, claim, draft)
+    if waiting := expanding_claims(spec, view):
+        draft.requeue(UNHURRIED_S)
+        if age_s(view.seen, Reconciling.name, "True", now_s) >= EXPANSION_S:
+            draft.block(_not_expanded(waiting[0]))
+
+
+def expanding_claims(spec: ClusterSpec, view: ClusterView) -> list[Claim]:
+    """Return the mounted claims that have less capacity than both they and the spec request."""
+    wanted_bytes = 0 if spec.storage is None else _bytes(spec.storage.size)
+    mounted = {one.pod.claim for one in view.servers}
+    claims = (one for shard in view.shards for one in shard.claims if one.name in mounted)
+    return [
+        one for one in claims if 0 < _bytes(one.size_actual) < min(wanted_bytes, _bytes(one.size_requested))
+    ]
+
+
+def provisioned_size(view: ClusterView) -> str:
+    """Return `status.volumeSize`, down to which the CRD's rules let a user revert `spec.storage`."""
+    on_volumes = (one for one in view.shards if one.master is None or one.master.pod.claim)
+    claims = (one for shard in on_volumes for one in shard.claims if not one.is_blank)
+    sizes = (size for one in claims for size in (one.size_requested, one.size_actual) if size)
+    return min(sizes, key=_bytes, default="0")
+
+
+def _bytes(size: str) -> int:
+    return quantity.bytes_of(size) or 0
+
+
+def _not_expanded(claim: Claim) -> Blocker:
+    return Blocker(
+        BlockerReason.VOLUME_NOT_EXPANDED,
+        f"Volume {claim.name} still has {claim.size_actual} instead of {claim.size_requested}.",
+        "Run `kubectl describe pvc` for the cause, or revert spec.storage.size. If the driver expands only "
+        "unmounted volumes, run `kubectl redoubt restart`.",
+        claim.shard,
+    )
 
 
 def _reconcile_claim(spec: ClusterSpec, view: ClusterView, claim: Claim, draft: Draft) -> None:
@@ -31,8 +75,9 @@ def _reconcile_claim(spec: ClusterSpec, view: ClusterView, claim: Claim, draft: 
     elif spec.storage.reclaim is Reclaim.RETAIN and claim.owner_uid:
         patch["metadata"] = {"ownerReferences": None}
         reasons.append("spec.storage.reclaim is Retain.")
-    wanted, requested = quantity.bytes_of(spec.storage.size), quantity.bytes_of(claim.size_requested)
-    if wanted is not None and requested is not None and wanted > requested and not claim.is_retired:
+    # A claim of another class is about to be replaced, and a revert could not undo its expansion.
+    can_grow = matches_storage(spec, claim) and not claim.is_retired and claim.phase != "Pending"
+    if can_grow and _bytes(spec.storage.size) > _bytes(claim.size_requested) > 0:
         patch["spec"] = {"resources": {"requests": {"storage": spec.storage.size}}}
         reasons.append(f"Expanding the volume from {claim.size_requested} to {spec.storage.size}.")
     if patch:

@@ -100,11 +100,12 @@ def _pause(view: ClusterView, failing: Mapping[str, str], now_s: float) -> Mappi
     if before is not None and now_s < (seconds(before["retryAt"]) or 0.0):
         return before
     existing = {f"Pod {one.pod.name}" for one in view.servers}
+    existing |= {f"PersistentVolumeClaim {one.name}" for shard in view.shards for one in shard.claims}
     causes = [f"Updated Pod {one.pod.name} {failing[one.pod.name]}" for one in _obstructing(view)]
     causes += [
         f"The Kubernetes API rejected the updated {one.subject}: {one.text}"
         for one in view.seen.api_refusals
-        if one.subject.startswith("Pod ") and one.subject not in existing
+        if one.subject.startswith(("Pod ", "PersistentVolumeClaim ")) and one.subject not in existing
         if one.shard is not None and view.fallback_for(one.shard)
     ]
     if not causes:

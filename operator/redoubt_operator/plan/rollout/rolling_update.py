@@ -12,11 +12,13 @@ the user corrects or reverts the spec, members/pod_repair.py or `_never_synced_m
 Until then, last_working_spec.py restores the shard's redundancy.
 """
 
+from dataclasses import replace
 from typing import Final
 
 from redoubt_operator.model import names
 from redoubt_operator.model.blockers import BlockerReason
-from redoubt_operator.model.observation import Role, Unknown
+from redoubt_operator.model.observation import Manifest, Role, Unknown
+from redoubt_operator.plan.auth.passwords import is_record_ours
 from redoubt_operator.plan.core.draft import SOON_S, WAITING_S, Blocker, Draft, pod_deletion
 from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Shard
 from redoubt_operator.plan.failover.candidates import (
@@ -26,6 +28,7 @@ from redoubt_operator.plan.failover.candidates import (
     switch_over,
     why_not_caught_up,
 )
+from redoubt_operator.plan.manifests import pods
 from redoubt_operator.plan.members.member_count import (
     is_outdated,
     is_resize_refused,
@@ -90,6 +93,13 @@ def shards_in_update(spec: ClusterSpec, view: ClusterView, now_s: float) -> list
     return [one for one in _shards_to_update(spec, view, outdated, now_s) if not view.is_moving(one.index)]
 
 
+def replacement_of(spec: ClusterSpec, view: ClusterView, server: Server) -> Manifest:
+    """Return the Pod that would replace a member, for a dry run."""
+    meta = view.seen.meta
+    claim = "" if spec.storage is None else names.volume_name(meta.name, server.shard, server.serial)
+    return pods.pod(spec, meta, server.shard, server.serial, claim, mounts_record=is_record_ours(view.seen))
+
+
 def _nodes_with_starts(spec: ClusterSpec, view: ClusterView, now_s: float) -> set[str]:
     """Return the nodes on which a replacement is in progress and has not caught up yet."""
     nodes = set()
@@ -118,7 +128,7 @@ def _update_shard(
     ):
         never_synced = _never_synced_member(view, shard, wanted)
         if never_synced is not None:
-            _remove(view, never_synced, draft, uses_eviction=False)
+            _remove(view, never_synced, draft)
         else:
             draft.block(_roll_waits(view, shard, wanted, now_s))
         return
@@ -131,12 +141,12 @@ def _update_shard(
         if allows_eviction(spec, view, shard):
             if victim.pod.node not in starting:
                 starting.add(victim.pod.node)
-                _remove(view, victim, draft, uses_eviction=True)
+                _remove(view, victim, draft, replacement_of(spec, view, victim))
         elif granted is not None:  # Complete an interrupted eviction, which the budget already counts.
-            _remove(view, granted, draft, uses_eviction=False)
+            _remove(view, granted, draft)
         elif unready := [one for one in replicas if one.pod.is_sidecar_unready]:
             # The budget already counts this replica as unavailable, and may never allow its eviction.
-            _remove(view, unready[0], draft, uses_eviction=False)
+            _remove(view, unready[0], draft)
         else:
             _wait_for_budget(view, shard, draft, now_s)
         return
@@ -167,7 +177,8 @@ def _wait_for_budget(view: ClusterView, shard: Shard, draft: Draft, now_s: float
         )
 
 
-def _remove(view: ClusterView, victim: Server, draft: Draft, *, uses_eviction: bool) -> None:
+def _remove(view: ClusterView, victim: Server, draft: Draft, replacement: Manifest | None = None) -> None:
+    """Delete a member. A healthy member is evicted instead, and only if its `replacement` is admissible."""
     pod = victim.pod
     if pod.revision != view.revision:
         because = f"Replacing Pod {pod.name} to update it from revision {pod.revision} to {view.revision}."
@@ -186,7 +197,14 @@ def _remove(view: ClusterView, victim: Server, draft: Draft, *, uses_eviction: b
         because = (
             f"Replacing Pod {pod.name} because a Pod template newer than version {pod.template} is approved."
         )
-    draft.do(pod_deletion(victim, because, uses_eviction=uses_eviction), WAITING_S)
+    deletion = pod_deletion(victim, because, uses_eviction=replacement is not None)
+    draft.do(replace(deletion, replacement=replacement), WAITING_S)
+    for refusal in view.seen.api_refusals:
+        if refusal.subject == f"Pod {pod.name}":
+            evidence = f"Pod {pod.name} keeps running, because its replacement is rejected: {refusal.text}"
+            draft.block(
+                Blocker(BlockerReason.ROLL_HALTED, evidence, "Correct or revert the spec.", victim.shard)
+            )
 
 
 def _never_synced_member(view: ClusterView, shard: Shard, wanted: int) -> Server | None:

@@ -4,7 +4,8 @@ An additional Pod that is unschedulable or exceeds a quota does not halt the upd
 shard has an additional member, whose room will become free, and then for a limited time. After that, the rest
 of the update removes members first. `status.surge` records that decision for the current revision.
 
-A temporary replica without which a shard would stop serving is never given up.
+A temporary replica without which a shard would stop serving is never given up. A Pod that could not start
+in a removed member's place either, for example with an unknown StorageClass, halts the update.
 """
 
 from collections.abc import Mapping
@@ -19,12 +20,14 @@ from redoubt_operator.plan.core.draft import WAITING_S, Blocker, Draft, pod_dele
 from redoubt_operator.plan.core.messages import sentences
 from redoubt_operator.plan.core.view import ClusterView, Server, Shard, Surge
 from redoubt_operator.plan.members.member_count import is_outdated, needs_temporary_replica
+from redoubt_operator.plan.members.pod_repair import NO_ROOM
 from redoubt_operator.plan.rollout.rolling_update import outdated_shards
 from redoubt_operator.resource.spec import ClusterSpec
 
 NODE_WAIT_S: Final = 120.0  # Leaves a node autoscaler the time to add a node.
 QUOTA_WAIT_S: Final = 35.0  # Covers one retry after the longest back-off of a rejected request.
 QUOTA_EXCEEDED: Final = "exceeded quota"  # The fixed text of the API server.
+NO_VOLUME: Final = ("volume", "free storage")  # From the fixed texts of kube-scheduler.
 
 
 def recorded_surge(view: ClusterView) -> Mapping[str, Any]:
@@ -47,7 +50,7 @@ def with_surge_capacity(spec: ClusterSpec, view: ClusterView, now_s: float) -> C
         return replace(view, surge=surge) if surge.shortage and (updating or left) else view
     shards = [one for one in view.shards if one.index in updating and _has_enough_members(spec, view, one)]
     pending = [one for shard in shards for one in shard.staying if _lacks_node(view, one)]
-    refused = [one for one in view.seen.api_refusals if _exceeds_quota(one, shards)]
+    refused = [one for one in view.seen.api_refusals if _exceeds_quota(view, one, shards)]
     causes = [f"Pod {one.pod.name} cannot be scheduled: {one.pod.unschedulable}" for one in pending]
     causes += [f"The Kubernetes API rejected {one.subject}: {one.text}" for one in refused]
     if not causes:
@@ -94,11 +97,16 @@ def _has_enough_members(spec: ClusterSpec, view: ClusterView, shard: Shard) -> b
 
 
 def _lacks_node(view: ClusterView, server: Server) -> bool:
-    return bool(server.pod.unschedulable) and not is_outdated(view, server)
+    """Return whether an additional Pod waits for room that the removal of a member would free."""
+    message = server.pod.unschedulable.lower()
+    reuses_volume = not view.pods_with_wrong_volume and any(text in message for text in NO_VOLUME)
+    return (reuses_volume or any(text in message for text in NO_ROOM)) and not is_outdated(view, server)
 
 
-def _exceeds_quota(refusal: ApiRefusal, shards: list[Shard]) -> bool:
-    is_member = refusal.subject.startswith(("Pod ", "PersistentVolumeClaim "))
+def _exceeds_quota(view: ClusterView, refusal: ApiRefusal, shards: list[Shard]) -> bool:
+    # A removed member frees its Pod, but its volume only for a replacement with the same storage.
+    kinds = ("Pod ",) if view.pods_with_wrong_volume else ("Pod ", "PersistentVolumeClaim ")
+    is_member = refusal.subject.startswith(kinds)
     return is_member and QUOTA_EXCEEDED in refusal.text and any(one.index == refusal.shard for one in shards)
 
 

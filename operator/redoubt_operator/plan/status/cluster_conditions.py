@@ -40,6 +40,7 @@ from redoubt_operator.plan.durability.report import durability_healthy
 from redoubt_operator.plan.failover.unwritable_master import masters_writable
 from redoubt_operator.plan.members.member_count import is_outdated, members_wanted
 from redoubt_operator.plan.network.endpoints import counts_as_ready, endpoints_requeue_s, missing_endpoints
+from redoubt_operator.plan.owned.volumes import expanding_claims
 from redoubt_operator.plan.rollout.maintenance import deferred_work
 from redoubt_operator.plan.sites.group import is_standby
 from redoubt_operator.plan.sites.report import site_readiness
@@ -146,6 +147,8 @@ def _reconciling(
     if view.pods_resizable:
         message = f"Resizing {len(view.pods_resizable)} of {len(view.servers)} Pods in place."
         return Reconciling.RESIZING(message)
+    if expanding := expanding_claims(spec, view):
+        return Reconciling.RESIZING(f"Expanding {counted(len(expanding), 'volume')} to spec.storage.size.")
     moving = progress((draft.journal or view.journal).moves)
     if moving:
         return Reconciling.SLOTS_MOVE(moving)
@@ -165,6 +168,8 @@ def _reconciling(
         return Reconciling.CONFIG_CHANGES(f"Waiting for the stable address of {named('Pod', awaiting)}.")
     if any(one.reason == INVALID_SPEC for one in draft.blockers):
         return Reconciling.INVALID_SPEC("The cluster runs its last valid spec.")
+    if any(one.reason is BlockerReason.MEMORY_TOO_SMALL for one in draft.blockers):
+        return Reconciling.RESIZING("The reduction of memory waits until the data fits.")
     if deferred := deferred_work(view, draft):
         return Reconciling.MAINTENANCE_PENDING(deferred)
     if differences or spec.config_mistakes:

@@ -41,6 +41,7 @@ from redoubt_operator.plan.members.volume_replacement import replaced_volumes
 from redoubt_operator.plan.network.external_access import external_address
 from redoubt_operator.plan.owned.api_errors import optional_secret_notes
 from redoubt_operator.plan.owned.name_conflicts import primary_service_note
+from redoubt_operator.plan.owned.volumes import provisioned_size
 from redoubt_operator.plan.placement.fault_tolerance import fault_tolerant
 from redoubt_operator.plan.placement.member_moves import describe_member_moves
 from redoubt_operator.plan.rollout.maintenance import describe_maintenance, maintenance_warnings
@@ -178,6 +179,7 @@ def _optional_fields(
         "pausedUpdate": view.update_pause,
         "memberMoves": describe_member_moves(view, draft),
         "surge": describe_surge(view),
+        "volumeSize": provisioned_size(view),
         "replacedVolumes": replaced_volumes(view),
         "lastFailover": _last_failover(seen),
     }

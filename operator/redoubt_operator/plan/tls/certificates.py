@@ -24,7 +24,7 @@ from redoubt_operator.model.conditions import CertificateExpires, TLSApplied
 from redoubt_operator.model.issuance import Issuance
 from redoubt_operator.model.observation import Certificates, Manifest, Observation, Pod, Unknown
 from redoubt_operator.plan.core.conditions import previous_condition
-from redoubt_operator.plan.core.draft import WAITING_S, Blocker, Draft
+from redoubt_operator.plan.core.draft import UNHURRIED_S, WAITING_S, Blocker, Draft
 from redoubt_operator.plan.core.messages import named
 from redoubt_operator.plan.core.view import ClusterView
 from redoubt_operator.plan.tls.cert_manager import request_certificate
@@ -53,6 +53,7 @@ def reconcile_certificate(spec: ClusterSpec, view: ClusterView, draft: Draft, no
         draft.can_create_pods = False
     if spec.tls.mode is TlsMode.OFF or _has_name_conflict(view):
         return
+    _await_reload(view.seen, mounted, draft, now_s)
     if _must_restore(certificates, now_s):
         because = (
             f"Recreating Secret {names.certificate_name(view.seen.meta.name)}, which was deleted while the "
@@ -91,6 +92,27 @@ def reconcile_certificate(spec: ClusterSpec, view: ClusterView, draft: Draft, no
         _reconcile_provided(
             names.issued_name(view.seen.meta.name), view, certificates, kept, hint, draft, now_s
         )
+
+
+def _await_reload(seen: Observation, mounted: Certificate | None, draft: Draft, now_s: float) -> None:
+    if mounted is None or not (behind := _pods_with_other_certificate(seen, mounted)):
+        return
+    draft.requeue(UNHURRIED_S)  # No watch event reports a reload.
+    if now_s - mounted.changed_at_s >= PROPAGATION_S:
+        evidence = f"Pod {behind[0]} has not loaded the certificate in Secret {mounted.secret}."
+        hint = f"Find the cause with `kubectl logs {behind[0]}`, and correct the certificate of spec.tls."
+        draft.block(Blocker(BlockerReason.TLS_REFUSED, evidence, hint))
+
+
+def _pods_with_other_certificate(seen: Observation, mounted: Certificate | None) -> list[str]:
+    """Return the members that report another certificate. An older server reports no certificate."""
+    if mounted is None or isinstance(seen.pods, Unknown):
+        return []
+    loaded = {
+        one.pod_uid: one.status.certificate for one in seen.members if not isinstance(one.status, Unknown)
+    }
+    staying = (one for one in seen.pods if not one.is_terminating)
+    return sorted(one.name for one in staying if loaded.get(one.uid, "") not in ("", mounted.fingerprint))
 
 
 def _client_service_ips(cluster: str, live: tuple[Manifest, ...]) -> tuple[str, ...]:
@@ -257,10 +279,10 @@ def tls_conditions(spec: ClusterSpec, seen: Observation, now_s: float) -> tuple[
     if certificates is None:
         return ()
     mounted = None if isinstance(certificates, Unknown) else certificates.mounted
-    return (_applied(spec, seen), _expires(mounted, now_s))
+    return (_applied(spec, seen, mounted), _expires(mounted, now_s))
 
 
-def _applied(spec: ClusterSpec, seen: Observation) -> Condition:
+def _applied(spec: ClusterSpec, seen: Observation, mounted: Certificate | None) -> Condition:
     mode = spec.tls.mode
     pods = () if isinstance(seen.pods, Unknown) else seen.pods
     own = [one for one in pods if one.owner_uid == seen.meta.uid and not one.is_finished]
@@ -268,13 +290,20 @@ def _applied(spec: ClusterSpec, seen: Observation) -> Condition:
         message = "TLS is being disabled. A final rolling update removes the certificates from the Pods."
         return TLSApplied.TURNS_OFF(message)
     checked = own
-    if previous_condition(seen, TLSApplied.name).get("reason") == str(mode):
+    if previous_condition(seen, TLSApplied.name).get("reason") in (
+        mode,
+        TLSApplied.CERTIFICATE_NOT_LOADED.name,
+    ):
         # A member that stops replying has not changed its mode. The plugin scrapes by this reason.
         checked = [one for one in own if not one.has_certificate or _has_replied(seen, one)] or own
     if (
         phases_reached(seen, checked) == {spec.tls.phase_wanted}
         and written_phase(seen) is spec.tls.phase_wanted
     ):
+        if behind := _pods_with_other_certificate(seen, mounted):
+            return TLSApplied.CERTIFICATE_NOT_LOADED(
+                f"Waiting for {named('Pod', behind)} to load the new certificate."
+            )
         taken = "only TLS" if mode is TlsMode.REQUIRED else "both TLS and plaintext"
         return TLSApplied.reasons[mode](f"Every member accepts {taken} connections.")
     without = sum(not one.has_certificate for one in own)

@@ -14,7 +14,14 @@ from typing import Final
 from redoubt_operator.model import names
 from redoubt_operator.resource import duration, quantity
 from redoubt_operator.resource.codegen.backup_crds import BACKUP_NAME_MAX, SCHEDULE_NAME_MAX, backup_crds
-from redoubt_operator.resource.codegen.crd import DEPRECATED, MANAGED, NAME_MAX, Schema, spec_schema
+from redoubt_operator.resource.codegen.crd import (
+    DEPRECATED,
+    MANAGED,
+    NAME_MAX,
+    Schema,
+    spec_schema,
+    storage_rules,
+)
 from redoubt_operator.resource.codegen.resource_schema import OPEN, is_quantity
 from redoubt_operator.resource.codegen.status_schema import status_schema
 from redoubt_operator.resource.codegen.user_crd import USER_NAME_MAX, user_crd
@@ -121,6 +128,7 @@ def reference() -> str:
         "See [Status](status.md) for the meaning of each condition and blocker.\n",
         *_sections(status, is_spec=False),
         RULES_HEAD,
+        *_rules("spec", {"x-kubernetes-validations": storage_rules()}),
         *_rules("spec", spec),
         "",
         DEPRECATED_HEAD,

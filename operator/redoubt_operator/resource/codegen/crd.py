@@ -124,7 +124,6 @@ def spec_schema() -> Schema:
         for name in MISSPELLINGS:  # No rule reads these names here.
             del part["properties"][name]
     add_customization_rules(schema["properties"])
-    schema["properties"]["storage"]["x-kubernetes-validations"] = _storage_rules()
     schema["properties"]["tls"]["x-kubernetes-validations"] = _tls_rules()
     schema["properties"]["sites"]["x-kubernetes-validations"] = sites_rules()
     bootstrap = schema["properties"]["bootstrap"]
@@ -187,7 +186,7 @@ def _root_schema() -> Schema:
         "type": "object",
         "description": "RedoubtCluster is a Redis-compatible cluster that the operator manages.",
         "required": ["spec"],
-        "x-kubernetes-validations": mistake_rules(),
+        "x-kubernetes-validations": [*mistake_rules(), *storage_rules()],
         "properties": {
             "apiVersion": {"type": "string"},
             "kind": {"type": "string"},
@@ -357,10 +356,6 @@ def _only(keywords: dict[str, Any], *wanted: str) -> Schema:
 def _rules() -> list[Schema]:
     return [
         {
-            "rule": "has(self.storage) || !has(oldSelf.storage)",
-            "message": "storage cannot be removed from an existing cluster",
-        },
-        {
             "rule": "has(self.bootstrap) == has(oldSelf.bootstrap) && "
             "(!has(self.bootstrap) || self.bootstrap == oldSelf.bootstrap)",
             "message": "bootstrap is immutable, so create a new cluster to use other initial data",
@@ -421,12 +416,23 @@ def _tls_rules() -> list[Schema]:
     ]
 
 
-def _storage_rules() -> list[Schema]:
+def storage_rules() -> list[Schema]:
+    """Return the root's rules that protect the volumes. A request that has had no effect can be reverted."""
+    is_below = "quantity(self.spec.storage.size).isLessThan"
+    is_known = "has(oldSelf.status) && has(oldSelf.status.volumeSize)"
     return [
         {
-            "rule": "!isQuantity(self.size) || !quantity(self.size).isLessThan(quantity(oldSelf.size))",
-            "message": "storage.size cannot be decreased",
-            "fieldPath": ".size",
+            "rule": "has(self.spec.storage) || !has(oldSelf.spec.storage) || "
+            f"{is_known} && oldSelf.status.volumeSize == '0'",
+            "message": "storage cannot be removed from an existing cluster that uses its volumes",
+            "fieldPath": ".spec",
+        },
+        {
+            "rule": "!has(self.spec.storage) || !has(oldSelf.spec.storage) || "
+            f"!isQuantity(self.spec.storage.size) || !{is_below}(quantity(oldSelf.spec.storage.size)) || "
+            f"{is_known} && !{is_below}(quantity(oldSelf.status.volumeSize))",
+            "message": "storage.size cannot be decreased below status.volumeSize",
+            "fieldPath": ".spec.storage.size",
         },
     ]
 

@@ -67,6 +67,7 @@ def test_the_status_of_a_running_cluster():
         "members": "3/3",
         "slots": 16384,
         "blockers": [],
+        "volumeSize": "0",
         "auth": {"secretName": "demo-auth", "resourceVersion": "3"},
     }
     assert shards[1] == {

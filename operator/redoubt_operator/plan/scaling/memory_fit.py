@@ -1,0 +1,139 @@
+"""Withhold a reduction of memory that the data would not fit.
+
+With too little memory, a new replica never completes its full sync, or the new master rejects every write.
+The memory fields then keep their values from `status.lastValidSpec`, and the rest of the spec takes effect.
+Each reconcile checks again, so the reduction starts by itself after a scale-out or a deletion of keys.
+
+A cache may shrink, because its members evict first (config/live_config.py).
+"""
+
+import json
+import math
+from dataclasses import replace
+from typing import Final
+
+from redoubt_operator.model.blockers import BlockerReason
+from redoubt_operator.model.observation import Claim, Observation, Pod, Unknown
+from redoubt_operator.plan.config.directive_values import size_bytes
+from redoubt_operator.plan.core.conditions import CACHE_POLICIES
+from redoubt_operator.plan.core.draft import Blocker
+from redoubt_operator.plan.core.view import ClusterView, Server, Shard
+from redoubt_operator.plan.core.view_builder import build_view
+from redoubt_operator.plan.scaling.autoscaling import with_autoscaled_size
+from redoubt_operator.plan.scaling.headroom import SHARE_MAX, limit_bytes
+from redoubt_operator.resource.maxmemory import (
+    BUFFERS_BYTES,
+    MIB,
+    PROCESS_BYTES,
+    limit_for,
+    maxmemory_bytes,
+    memory_limit_bytes,
+)
+from redoubt_operator.resource.raw_fields import changed_paths, field_name, with_field_of
+from redoubt_operator.resource.spec import ClusterSpec
+from redoubt_operator.resource.spec_in_effect import STATUS_FIELD, SpecOrigin, spec_text, stored_spec
+
+MEMORY_FIELDS: Final = (
+    ("resources", "limits", "memory"),
+    ("resources", "requests", "memory"),
+    ("podTemplate", "resources", "limits", "memory"),
+    ("podTemplate", "resources", "requests", "memory"),
+    ("memory", "percentOfLimit"),
+    ("config", "maxmemory"),
+    ("autoscaling",),
+)
+LIMIT_BYTES_MIN: Final = PROCESS_BYTES + BUFFERS_BYTES
+
+
+def with_enough_memory(
+    spec: ClusterSpec, origin: SpecOrigin, seen: Observation, pods: tuple[Pod, ...], claims: tuple[Claim, ...]
+) -> tuple[ClusterSpec, SpecOrigin, Blocker | None]:
+    """Return the spec to run with its origin, and the blocker if that spec has the previous memory fields."""
+    previous = seen.status.get(STATUS_FIELD, "")
+    earlier = None if origin.text in ("", previous) else stored_spec(previous)
+    if earlier is None:
+        return spec, origin, None
+    wanted = with_autoscaled_size(spec, seen)
+    if _room_bytes(wanted) >= _room_bytes(with_autoscaled_size(earlier, seen)):
+        return spec, origin, None
+    before, asked = json.loads(previous), json.loads(origin.text)
+    held = asked
+    for path in MEMORY_FIELDS:
+        held = with_field_of(before, held, path)
+    fields = ", ".join(map(field_name, changed_paths(held, asked)))
+    blocker = _objection(wanted, build_view(wanted, seen, pods, claims), fields)
+    if blocker is None:
+        return spec, origin, None
+    if (mixed := stored_spec(spec_text(held))) is None:  # Another new value contradicts the memory fields.
+        return earlier, replace(origin, text=previous), blocker
+    return mixed, replace(origin, text=spec_text(held)), blocker
+
+
+def _room_bytes(spec: ClusterSpec) -> float:
+    """Return the size of the largest dataset that a member can have."""
+    maxmemory = size_bytes(spec.config["maxmemory"]) if "maxmemory" in spec.config else maxmemory_bytes(spec)
+    return min(maxmemory or math.inf, (memory_limit_bytes(spec) or math.inf) - PROCESS_BYTES)
+
+
+def _objection(spec: ClusterSpec, view: ClusterView, fields: str) -> Blocker | None:
+    shards = [one for one in view.shards if one.was_formed and not one.is_empty]
+    room_bytes = _room_bytes(spec)
+    if not shards:
+        return None
+    if (memory_limit_bytes(spec) or math.inf) < LIMIT_BYTES_MIN:
+        evidence = f"With the change of {fields}, a server would lack the memory to start."
+        return _refusal(evidence, f"Set a memory limit of at least {LIMIT_BYTES_MIN // MIB}Mi.")
+    if spec.memory.eviction_policy in CACHE_POLICIES:
+        return None
+    sizes = {one.index: max(map(_data_bytes, _loaded(one))) for one in shards if _loaded(one)}
+    merged_bytes = sum(sizes.values()) // spec.shards if spec.shards < len(shards) else 0
+    # The revert of an increase that never reached a shard takes nothing away, however full the shard is.
+    shrinking = [
+        one for one in shards if all((limit_bytes(it) or math.inf) > room_bytes for it in one.staying)
+    ]
+    for shard in sorted(shrinking, key=lambda one: -sizes.get(one.index, 0)):
+        needed_bytes = int(max(sizes.get(shard.index, 0), merged_bytes) / SHARE_MAX)
+        if needed_bytes > room_bytes:
+            return _too_small(spec, shard, fields, needed_bytes)
+        if shard.index not in sizes and not _lacks_capacity(view, shard):
+            evidence = f"The change of {fields} waits until shard {shard.index} reports the size of its data."
+            hint = "The operator checks the change when a member of the shard has loaded its data."
+            return Blocker(BlockerReason.MEMORY_TOO_SMALL, evidence, hint)
+    return None
+
+
+def _loaded(shard: Shard) -> list[Server]:
+    return [one for one in shard.servers if one.is_serving_master or one.is_synced_replica]
+
+
+def _data_bytes(server: Server) -> int:
+    """Return the size that maxmemory limits. An older server reports only its total memory usage."""
+    if server.status is not None and (server.status.dataset_bytes or not server.status.keys):
+        return server.status.dataset_bytes
+    return 0 if isinstance(server.sample, Unknown) else server.sample.used_memory_bytes
+
+
+def _lacks_capacity(view: ClusterView, shard: Shard) -> bool:
+    """Return whether the previous limit may be the reason why no member runs."""
+    is_refused = any(one.shard == shard.index for one in view.seen.api_refusals)
+    return is_refused or any(one.pod.unschedulable for one in shard.servers)
+
+
+def _too_small(spec: ClusterSpec, shard: Shard, fields: str, needed_bytes: int) -> Blocker:
+    # Rounding up to four significant bits keeps the status from changing with every write.
+    step_bytes = max(MIB, 1 << needed_bytes.bit_length() >> 4)
+    needed_bytes = math.ceil(needed_bytes / step_bytes) * step_bytes
+    limit_mib = max(limit_for(spec, needed_bytes), needed_bytes + PROCESS_BYTES) // MIB
+    remedy = (
+        "Raise maxmemory" if "maxmemory" in spec.config else f"Set a memory limit of {limit_mib}Mi or more"
+    )
+    return _refusal(
+        f"The change of {fields} would leave {int(_room_bytes(spec)) // MIB} MiB for data, but shard "
+        f"{shard.index} needs {needed_bytes // MIB} MiB.",
+        f"{remedy}, delete keys, or choose an allkeys policy in spec.memory.evictionPolicy.",
+    )
+
+
+def _refusal(evidence: str, remedy: str) -> Blocker:
+    hint = f"{remedy} Until then, the members keep their memory."
+    return Blocker(BlockerReason.MEMORY_TOO_SMALL, evidence, hint, needs_action=True)

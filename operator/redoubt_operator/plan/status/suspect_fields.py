@@ -1,0 +1,54 @@
+"""Name the spec fields that can be the cause of a blocker.
+
+Kubernetes describes a failure in the terms of a Pod or a Service, but the user must correct the
+RedoubtCluster. During an update, the suspects are the fields that the update changes. Otherwise they are the
+fields whose values the evidence quotes or, in a new cluster, all fields that shape the Pods.
+"""
+
+import json
+import re
+from dataclasses import replace
+from typing import Any, Final
+
+from redoubt_operator.model.blockers import BlockerReason
+from redoubt_operator.plan.core.draft import Blocker, Draft
+from redoubt_operator.resource.raw_fields import Path, Raw, changed_paths, field_name, leaves
+
+POD_FAILURES: Final = frozenset(
+    {
+        BlockerReason.POD_CANNOT_START,
+        BlockerReason.CONTAINER_CRASHES,
+        BlockerReason.SIDECAR_FAILING,
+        BlockerReason.ROLL_HALTED,
+        BlockerReason.REQUEST_REFUSED,
+    }
+)
+POD_FIELDS: Final = ("image", "podTemplate", "placement", "storage", "resources")
+NAMED_MAX: Final = 8
+DEPTH_MAX: Final = 3  # Enough for spec.resources.limits.memory.
+
+
+def name_suspect_fields(draft: Draft, text: str, working: str, *, is_new: bool) -> None:
+    """Extend the hints. `text` is the spec in effect, and `working` the spec before an update, as JSON."""
+    for at, blocker in enumerate(draft.blockers):
+        if blocker.reason in POD_FAILURES and text:
+            before = json.loads(working) if working else {} if is_new else None
+            paths = _suspects(blocker, json.loads(text), before)
+            if names := list(dict.fromkeys(field_name(one[:DEPTH_MAX]) for one in paths)):
+                hint = f"The cause may be in {', '.join(names[:NAMED_MAX])}. {blocker.hint}"
+                draft.blockers[at] = replace(blocker, hint=hint)
+
+
+def _suspects(blocker: Blocker, raw: Raw, before: Raw | None) -> list[Path]:
+    quoted = set(re.findall(r'"([^"]+)"', blocker.evidence))
+    found = [path for path, value in leaves(raw) if not quoted.isdisjoint((path[-1], *_texts(value)))]
+    changed = [] if before is None else [one for one in changed_paths(before, raw) if one[0] in POD_FIELDS]
+    return [*found, *changed] if before else found or changed
+
+
+def _texts(value: Any) -> list[str]:
+    if isinstance(value, dict | list):
+        return [
+            text for one in (value.values() if isinstance(value, dict) else value) for text in _texts(one)
+        ]
+    return [value] if isinstance(value, str) else []

@@ -1,0 +1,254 @@
+"""The planner withholds a change that cannot work, and a revert leaves nothing behind."""
+
+from dataclasses import replace
+
+import pytest
+
+from redoubt_operator.model.actions import DeletePod
+from redoubt_operator.model.observation import Unknown
+from redoubt_operator.plan.owned.volumes import EXPANSION_S
+from redoubt_operator.plan.tls.certificates import PROPAGATION_S
+from redoubt_operator.resource.maxmemory import MIB
+from tests.redoubt_operator.judge import Judge, keys_of
+from tests.redoubt_operator.world import SMALL
+
+VOLUMES = {"size": "1Gi"}
+NO_CLASS = {"size": "1Gi", "className": "missing"}
+
+
+class Namespace(Judge):
+    """A world with a Pod quota and without the StorageClass `missing`. A key takes 0.9 MiB."""
+
+    def __init__(self, **spec):
+        super().__init__({**SMALL, "shards": 1, **spec})
+        self.pods_max, self.loaded_certificate = 100, ""
+
+    def _member(self, host, told_names, users):
+        member = super()._member(host, told_names, users)
+        if isinstance(member.status, Unknown):
+            return member
+        size = member.status.keys * 9 * MIB // 10
+        return replace(
+            member, status=replace(member.status, dataset_bytes=size, certificate=self.loaded_certificate)
+        )
+
+    def _ask_api(self, action):
+        self.api_refuses = {"Pod": "exceeded quota: pods"} if len(self.hosts) >= self.pods_max else {}
+        super()._ask_api(action)
+
+    def _create_claim(self, manifest):
+        super()._create_claim(manifest)
+        name = manifest["metadata"]["name"]
+        if self.volumes[name][0].class_name == "missing":
+            self.change_claims([name], phase="Pending")
+
+    def _scheduled(self, pod):
+        if pod.claim and self.volumes[pod.claim][0].phase == "Pending":
+            return replace(pod, unschedulable="pod has unbound immediate PersistentVolumeClaims")
+        return super()._scheduled(pod)
+
+    def change_claims(self, names, **fields):
+        for name in names:
+            claim, disk = self.volumes[name]
+            self.volumes[name] = replace(claim, **fields), disk
+
+    def run(self, steps=15):
+        for _ in range(steps):
+            self.reconcile()
+            self.reconcile()  # The second reconcile sees a deleted Pod while the Pod terminates.
+            self.step()
+
+    def uids(self):
+        return {one.pod.uid for one in self.hosts.values()}
+
+    def limits_mib(self):
+        return {one.pod.memory_limit_bytes // MIB for one in self.hosts.values()}
+
+    def stall(self):
+        return next(one["message"] for one in self.status["conditions"] if one["type"] == "Stalled")
+
+
+def filled(**spec):
+    world = Namespace(**spec)
+    world.converge()
+    world.write(100)
+    world.converge()
+    return world
+
+
+def limit(memory):
+    return {"resources": {"limits": {"memory": memory}}}
+
+
+@pytest.mark.parametrize(
+    ("field", "change"),
+    [
+        ("resources.limits.memory", limit("170Mi")),
+        ("podTemplate.resources.limits.memory", {"podTemplate": limit("128Mi")}),
+        ("memory.percentOfLimit", {"memory": {"percentOfLimit": 20}}),
+        ("config.maxmemory", {"config": {"maxmemory": "50mb"}}),
+        ("resources.limits.memory", limit("25Mi") | {"memory": {"evictionPolicy": "allkeys-lru"}}),
+    ],
+)
+def test_too_little_memory_touches_no_member(field, change):
+    world = filled()
+    good, members, maxmemory = world.raw, world.uids(), world.master(0).server.config["maxmemory"]
+    world.edit(**change)
+    world.run()
+    assert f"spec.{field}" in world.stall() and world.master(0).server.config["maxmemory"] == maxmemory
+    world.raw = good
+    world.edit()
+    world.converge()
+    assert (world.uids(), world.condition("Stalled")) == (members, "False")
+
+
+def test_the_limit_in_the_hint_is_accepted():
+    world = filled()
+    world.edit(**limit("128Mi"))
+    world.run(1)
+    assert "limit of 194Mi" in world.stall()
+    world.edit(**limit("194Mi"))
+    world.converge()
+    assert world.limits_mib() == {194}
+
+
+def test_a_scale_out_in_the_same_commit_makes_room_first():
+    world = filled()
+    world.edit(**limit("170Mi"), shards=2)
+    world.run(60)
+    assert (world.limits_mib(), keys_of(world), world.condition("Stalled")) == ({170}, 100, "False")
+
+
+def test_a_scale_in_in_the_same_commit_counts():
+    world = filled(**limit("512Mi"), shards=2)
+    world.edit(**limit("256Mi"), shards=1)
+    world.run(40)
+    assert world.limits_mib() == {512} and "needs 208 MiB" in world.stall()
+
+
+def test_a_cluster_that_wakes_with_less_memory_is_measured_first():
+    world = filled(storage=VOLUMES)
+    world.edit(hibernate=True)
+    world.run()
+    world.edit(**limit("128Mi"), hibernate=False)
+    world.run()
+    assert (world.limits_mib(), keys_of(world)) == ({256}, 100)
+
+
+def test_a_full_cluster_can_revert_an_increase_that_never_took_effect():
+    world = filled(**limit("180Mi"), update={"surge": True})
+    world.pods_max = 2
+    world.edit(**limit("1Ti"), image="next")
+    world.run(3)
+    world.edit(**limit("180Mi"), image=None)
+    world.converge()
+    assert world.condition("Stalled") == "False"
+
+
+def test_a_cache_evicts_before_its_first_smaller_pod_starts():
+    world = filled(memory={"evictionPolicy": "allkeys-lru"})
+    world.edit(**limit("128Mi"))
+    world.reconcile()
+    assert int(world.master(0).server.config["maxmemory"]) // MIB == 51
+    world.converge()
+    assert world.limits_mib() == {128}
+
+
+@pytest.mark.parametrize("storage", [VOLUMES, VOLUMES | {"className": "fast"}, None])
+def test_a_wrong_class_at_creation_can_be_corrected(storage):
+    world = Namespace(storage=NO_CLASS)
+    world.run(70)
+    assert "spec.storage.className" in world.stall() and world.status["volumeSize"] == "0"
+    world.edit(storage=storage)
+    world.converge()
+    assert [claim.phase for claim, _ in world.volumes.values()] == ["Bound"] * 2 * bool(storage)
+
+
+def test_a_pending_claim_for_existing_data_is_never_deleted():
+    world = Namespace(storage=NO_CLASS)
+    world.run(2)
+    world.change_claims(world.volumes, has_source=True)
+    world.edit(storage=VOLUMES)
+    world.run()
+    assert [claim.has_source for claim, _ in world.volumes.values()] == [True, True]
+
+
+@pytest.mark.parametrize("before", [VOLUMES, None])
+@pytest.mark.parametrize(("surge", "seconds"), [(False, 15), (False, 70), (True, 140)])
+def test_a_wrong_class_on_a_running_cluster_can_be_reverted(before, surge, seconds):
+    world = filled(storage=before, update={"surge": surge})
+    members, volumes = world.uids(), set(world.volumes)
+    world.edit(storage=NO_CLASS)
+    world.run(seconds)
+    assert world.status["volumeSize"] == ("1Gi" if before else "0")
+    world.edit(storage=before)
+    world.converge()
+    assert (set(world.volumes), keys_of(world), world.uids() == members) == (volumes, 100, surge)
+
+
+def test_storage_can_be_withdrawn_until_a_master_uses_it():
+    world = filled()
+    world.edit(storage=VOLUMES)
+    world.run(3)
+    assert world.volumes and world.status["volumeSize"] == "0"
+    world.edit(storage=None)
+    world.converge()
+    assert (world.volumes, keys_of(world)) == ({}, 100)
+
+
+def test_an_expansion_is_complete_when_the_claims_report_it():
+    world = filled(storage=VOLUMES)
+    world.change_claims(world.volumes, size_actual="1Gi")
+    world.edit(storage={"size": "2Gi"})
+    world.run()
+    assert (world.condition("Reconciling"), world.condition("Stalled")) == ("True", "False")
+    world.now_s += EXPANSION_S
+    world.run(1)
+    assert "still has 1Gi instead of 2Gi" in world.stall() and world.status["volumeSize"] == "1Gi"
+    world.change_claims(world.volumes, size_actual="2Gi")
+    world.run(1)
+    assert (world.condition("Reconciling"), world.status["volumeSize"]) == ("False", "2Gi")
+
+
+def test_a_full_quota_replaces_each_member_once():
+    world = filled()
+    world.pods_max = 2
+    world.edit(podTemplate={"labels": {"team": "shop"}})
+    for _ in range(40):
+        world.run(1)
+        assert world.condition("Stalled") == "False"
+    assert sum(isinstance(one, DeletePod) for one in world.log) == 2
+    assert world.condition("Reconciling") == "False"
+
+
+def test_a_quota_that_stays_exceeded_is_reported():
+    world = filled()
+    world.pods_max = 1
+    world.edit(podTemplate={"labels": {"team": "shop"}})
+    world.run(45)
+    assert "exceeded quota" in world.stall()
+
+
+def test_tls_is_applied_when_the_members_report_the_certificate():
+    world = filled(tls={"mode": "Required"})
+    secrets = world.certificates.secrets
+    secrets["demo-tls"], world.loaded_certificate = replace(secrets["demo-tls"], fingerprint="new"), "old"
+    world.run(1)
+    assert (world.condition("TLSApplied"), world.condition("Stalled")) == ("False", "False")
+    world.now_s += PROPAGATION_S
+    world.run(1)
+    assert "has not loaded the certificate" in world.stall()
+    world.loaded_certificate = "new"
+    world.run(1)
+    assert (world.condition("TLSApplied"), world.condition("Stalled")) == ("True", "False")
+
+
+@pytest.mark.parametrize(("mode", "endpoint"), [("Required", "hostname"), ("Off", "ip")])
+def test_only_a_tls_cluster_advertises_names_after_stable_addresses(mode, endpoint):
+    world = filled(tls={"mode": mode}, network={"stableAddresses": True})
+    world.edit(network={})
+    config = world.master(0).server.config
+    for _ in range(5):
+        world.reconcile()
+        assert config["stable-addresses"] or config["cluster-preferred-endpoint-type"] == endpoint
+    assert not config["stable-addresses"]
