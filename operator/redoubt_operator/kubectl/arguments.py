@@ -15,6 +15,7 @@ from typing import Final
 
 from redoubt.backup.times import parse_time
 from redoubt.version import REDOUBT_VERSION
+from redoubt_operator.kubectl.check.risks import RISKS
 from redoubt_operator.kubectl.operations import RESULT_TIMEOUT_S
 from redoubt_operator.kubectl.restart import RESTART_TIMEOUT_S
 from redoubt_operator.kubectl.rotation import DEFAULT
@@ -29,6 +30,9 @@ VERBS: Final = {
     "console": "Port-forward to the web console",
     "connect": "Run redoubt-cli against a cluster",
     "report": "Collect diagnostics for a bug report",
+    "check": "Check a cluster or a manifest for errors and risks",
+    "pause": "Stop the operator from changing a cluster",
+    "resume": "Resume the reconciliation of a paused cluster",
     "restart": "Replace all Pods in a rolling update",
     "switchover": "Promote a replica to master of its shard",
     "promote": "Make a standby site the primary site",
@@ -55,6 +59,15 @@ DETAILS: Final = {
         ("demo", "demo GET greeting", "demo -- --bigkeys", "demo -- --user app --askpass"),
     ),
     "report": ("The archive holds manifests, Events and logs, but no Secrets.", ("demo",)),
+    "check": (
+        (
+            "With -f and a kubeconfig, the command also predicts the effect of applying the manifest. The "
+            "command changes nothing."
+        ),
+        ("demo", "-f demo.yaml", "-f clusters/ --offline --strict --ignore tls"),
+    ),
+    "pause": ("The pause also lasts if Flux or Helm manages the cluster.", ("demo",)),
+    "resume": ("The command waits until the operator confirms.", ("demo",)),
     "restart": ("The command waits for the end of the update.", ("demo", "demo --no-wait")),
     "switchover": ("The command waits for the result.", ("demo 0", "demo 0/demo-0-1")),
     "promote": (
@@ -101,7 +114,7 @@ DETAILS: Final = {
 }
 DEFAULT_NAMESPACE: Final = "redoubt-system"
 MUTATING_VERBS: Final = frozenset(
-    {"restart", "switchover", "promote", "rebalance", "backup", "restore", "rotate"}
+    {"restart", "switchover", "promote", "rebalance", "backup", "restore", "rotate", "pause", "resume"}
 )
 DEPRECATED_SORT_KEYS: Final = {"full": "memory-percent", "behind": "lag"}
 HELP_COLUMNS: Final = 78
@@ -118,6 +131,10 @@ def read_arguments(arguments: list[str] | None = None) -> argparse.Namespace:
         parser.error("--watch requires a cluster name and cannot be combined with --output")
     if options.verb == "top" and options.sort not in (keys := USER_SORT_KEYS if options.users else SORT_KEYS):
         parser.error(f"{'with' if options.users else 'without'} --users, --sort takes {', '.join(keys)}")
+    if options.verb == "check" and bool(options.name) == bool(options.filename):
+        parser.error("check requires either a cluster name or --filename")
+    if options.verb == "check" and options.name and options.offline:
+        parser.error("--offline requires --filename")
     return options
 
 
@@ -180,6 +197,8 @@ def _add_arguments(verb: str, added: argparse.ArgumentParser) -> None:
     if verb in ("status", "top"):
         add("name", metavar="CLUSTER", nargs="?", help="name of the RedoubtCluster (default: all clusters)")
         add("-A", "--all-namespaces", action="store_true", help="include clusters in all namespaces")
+    elif verb == "check":
+        add("name", metavar="CLUSTER", nargs="?", help="name of a running RedoubtCluster")
     elif verb == "console":
         add("name", metavar="CLUSTER", nargs="?", help="name of the RedoubtCluster to show first")
     else:
@@ -221,6 +240,10 @@ def _add_own(verb: str, added: argparse.ArgumentParser) -> None:
             _add_promote(added)
         case "restart":
             _add_waiting(added, "the restart is unfinished", RESTART_TIMEOUT_S)
+        case "pause" | "resume":
+            _add_waiting(added, "the operator has not confirmed", RESULT_TIMEOUT_S)
+        case "check":
+            _add_check(added)
         case "events":
             add("-w", "--watch", action="store_true", help="keep printing new Events")
         case "report":
@@ -230,6 +253,16 @@ def _add_own(verb: str, added: argparse.ArgumentParser) -> None:
         case "rotate":
             about = "ACL user from spec.users (default: the default user)"
             add("user", metavar="USER", nargs="?", default=DEFAULT, help=about)
+
+
+def _add_check(added: argparse.ArgumentParser) -> None:
+    add = added.add_argument
+    about = "manifest file or directory to check, or - for standard input. Can be repeated"
+    add("-f", "--filename", action="append", default=[], metavar="FILE", help=about)
+    add("--offline", action="store_true", help="do not contact Kubernetes (default without a kubeconfig)")
+    add("--strict", action="store_true", help="exit with status 1 for a risk, and not only for an error")
+    risks, about = [one.name for one in RISKS], "accept the risk with this name. Can be repeated"
+    add("--ignore", action="append", default=[], choices=risks, metavar="RISK", help=about)
 
 
 def _add_restore(added: argparse.ArgumentParser) -> None:

@@ -49,6 +49,11 @@ async def connect(paths: str | None, context: str | None) -> Connection:
     return Connection(Kube(configuration), str(namespace or "default"))
 
 
+def has_kubeconfig() -> bool:
+    """Return whether kubectl would find a kubeconfig without a flag."""
+    return any(_files(os.environ.get("KUBECONFIG") or DEFAULT_PATH))
+
+
 def _files(paths: str) -> Iterator[Path]:
     for text in paths.split(os.pathsep):
         path = Path(text).expanduser()

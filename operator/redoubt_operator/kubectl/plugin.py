@@ -36,6 +36,7 @@ from redoubt_operator.kubectl.kept_copies import copies_of, copies_page, discard
 from redoubt_operator.kubectl.kubeconfig import KubeconfigError, connect
 from redoubt_operator.kubectl.operations import Outcome, Refused
 from redoubt_operator.kubectl.passthrough import connect_command, cutover_command, kubectl, show_console
+from redoubt_operator.kubectl.pause import set_paused
 from redoubt_operator.kubectl.promotion import Promotion, promote
 from redoubt_operator.kubectl.restart import restart
 from redoubt_operator.kubectl.restore import RestoreOptions, begin_restore, follow_restore
@@ -74,6 +75,12 @@ def _describe(error: ApiError) -> str:
 
 async def _run(options: argparse.Namespace) -> list[str]:
     """Run a subcommand. Return a command line to exec, or an empty list."""
+    if options.verb == "check":
+        # Only this command needs the whole planner, which is slow to import.
+        from redoubt_operator.kubectl.check.command import check
+
+        await check(options, open_console())
+        return []
     connection = await connect(options.kubeconfig, options.context)
     namespace = options.namespace or connection.namespace
     console = open_console()
@@ -213,6 +220,11 @@ async def _operate(kube: Kube, namespace: str, options: argparse.Namespace, cons
     elif options.verb == "restart":
         timeout_s = None if options.no_wait else options.timeout
         outcome = await restart(kube, namespace, options.name, timeout_s, _print_progress)
+    elif options.verb in ("pause", "resume"):
+        timeout_s = None if options.no_wait else options.timeout
+        outcome = await set_paused(
+            kube, namespace, options.name, timeout_s, is_paused=options.verb == "pause"
+        )
     elif options.verb == "restore":
         outcome = await _restore(kube, namespace, options)
     else:

@@ -52,7 +52,7 @@ async def restart(
 def _obstacle(manifest: Json) -> str:
     phase = (manifest.get("status") or {}).get("phase")
     if (manifest["metadata"].get("annotations") or {}).get(ANNOTATION_PAUSED) == "true":
-        return f"reconciliation is paused. Remove the annotation {ANNOTATION_PAUSED}"
+        return "reconciliation is paused. Run `kubectl redoubt resume`"
     if phase == "Invalid":
         return "the spec is invalid. Run `kubectl redoubt why`"
     if phase in ("Hibernating", "Hibernated"):

@@ -100,13 +100,13 @@ class ObservationResult:
 
 
 class Observer:
-    """Observes all clusters. Changes nothing."""
+    """Observes all clusters. Changes nothing. Without a pool and a monitor, no server is queried."""
 
     def __init__(
         self,
         kube: Kube,
-        pool: ConnectionPool,
-        monitor: Monitor,
+        pool: ConnectionPool | None,
+        monitor: Monitor | None,
         *,
         watch_nodes: bool,
         server_image: str = DEFAULT_IMAGE,
@@ -280,7 +280,7 @@ class Observer:
         pods: Seen[tuple[Pod, ...]],
         keyring: Keyring,
     ) -> tuple[Member, ...]:
-        if isinstance(pods, Unknown):
+        if isinstance(pods, Unknown) or self._pool is None or self._monitor is None:
             return ()
         reached = [pod for pod in pods if pod.ip and not pod.is_finished]
         if not len(keyring):
