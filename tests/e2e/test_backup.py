@@ -145,7 +145,9 @@ def test_a_backup_under_a_writer_comes_back_with_another_number_of_shards(
                     place = ("redoubtbackupschedule/nightly", "--subresource=status", "--type=merge")
                     platform.kubectl("patch", *place, "-p", missed)
                 elif kind:
-                    restored.apply(**step["spec"], replicasPerShard=0, resources=RESOURCES, storage=VOLUME)
+                    restored.apply(
+                        **step["spec"] | {"resources": RESOURCES, "storage": VOLUME}, replicasPerShard=0
+                    )
                 elif step.startswith("redoubt-backup key"):
                     (tmp_path / "backup.key").write_text(new_key())
                 else:

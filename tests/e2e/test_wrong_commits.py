@@ -1,0 +1,151 @@
+"""Changes of memory, storage, quotas and TLS that cannot work do no harm, and their revert succeeds."""
+
+import json
+import time
+
+import pytest
+from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
+from cryptography.x509 import ExtendedKeyUsage
+from cryptography.x509.oid import ExtendedKeyUsageOID
+
+from devcluster.deployment import TIMEOUT_S
+from redoubt_operator.certificates.signing import sign_member_certificate
+from tests.e2e.conftest import pod_uids
+from tests.e2e.reverting import (
+    REPLICATED,
+    claims,
+    fill,
+    master,
+    settle,
+    under_quota,
+    wait_for_problem,
+    with_limit,
+)
+from tests.redoubt_operator.certificates.test_pem_variants import KEYS, VARIANTS, ca
+
+pytestmark = [pytest.mark.cluster, pytest.mark.proof]
+
+
+def stored(**storage):
+    return REPLICATED | {"storage": {"size": "1Gi", **storage}}
+
+
+def test_less_memory_is_refused_for_data_and_evicts_in_a_cache(deployment):
+    settle(deployment, REPLICATED)
+    keys, members = fill(deployment, 90), pod_uids(deployment)
+    for limit in ("170Mi", "128Mi"):
+        deployment.apply(**REPLICATED | with_limit(limit))
+        wait_for_problem(deployment, "spec.resources.limits.memory")
+        assert master(deployment).set("key:0", limit)
+    settle(deployment, REPLICATED)
+    assert (pod_uids(deployment), master(deployment).dbsize()) == (members, keys)
+    settle(deployment, REPLICATED | with_limit("128Mi") | {"memory": {"evictionPolicy": "allkeys-lru"}})
+    assert members.isdisjoint(pod_uids(deployment)) and keys / 3 < master(deployment).dbsize() < keys
+
+
+def test_a_wrong_class_is_corrected_at_creation_and_reverted_later(deployment):
+    deployment.apply(**stored(className="missing"))
+    wait_for_problem(deployment, "spec.storage.className")
+    settle(deployment, stored())
+    keys, volumes = fill(deployment, 1), {one["metadata"]["uid"] for one in claims(deployment)}
+    deployment.apply(**stored(className="missing"))
+    wait_for_problem(deployment, "spec.storage.className")
+    settle(deployment, stored())
+    deployment.wait_until(lambda: len(claims(deployment)) == 2, TIMEOUT_S, "the pending claim is gone")
+    assert {one["metadata"]["uid"] for one in claims(deployment)} == volumes
+    assert master(deployment).dbsize() == keys
+
+
+def test_an_expansion_can_be_reverted_until_the_volumes_have_grown(platform):
+    with under_quota(platform, {"requests.storage": "10Gi"}) as deployment:
+        settle(deployment, stored())
+        name = claims(deployment)[0]["spec"]["storageClassName"]
+        platform.kubectl("patch", "storageclass", name, "-p", json.dumps({"allowVolumeExpansion": True}))
+        deployment.apply(**stored(size="100Gi"))
+        wait_for_problem(deployment, "spec.storage.size")
+        settle(deployment, stored())
+        deployment.apply(**stored(size="2Gi"))  # No driver expands these volumes.
+        expanding = ("True", "Expanding 2 volumes to spec.storage.size.")
+        deployment.wait_until(
+            lambda: deployment.condition_and_message("Reconciling") == expanding, TIMEOUT_S, "the expansion"
+        )
+        settle(deployment, stored())
+        for spec, error in ((stored(size="512Mi"), "cannot be decreased"), (REPLICATED, "cannot be removed")):
+            with pytest.raises(RuntimeError, match=error):
+                deployment.apply(**spec)
+
+
+def test_a_full_quota_replaces_each_member_once(platform):
+    with under_quota(platform, {"limits.memory": "512Mi"}) as deployment:
+        settle(deployment, REPLICATED)
+        keys, seen = fill(deployment, 1), pod_uids(deployment)
+        deployment.apply(**REPLICATED, podTemplate={"labels": {"team": "shop"}})
+
+        def is_updated():
+            seen.update(pod_uids(deployment))
+            return deployment.is_settled()
+
+        deployment.wait_until(is_updated, TIMEOUT_S, "the update ends")
+        assert (len(seen), master(deployment).dbsize()) == (4, keys)
+
+
+def test_a_rejected_pod_template_costs_no_member_without_surge(deployment):
+    settle(deployment, REPLICATED)
+    members = pod_uids(deployment)
+    deployment.apply(**REPLICATED, podTemplate={"priorityClassName": "missing"})
+    wait_for_problem(deployment, "spec.podTemplate.priorityClassName")
+    settle(deployment, REPLICATED)
+    assert pod_uids(deployment) == members
+
+
+def test_tls_clients_receive_certified_names_after_stable_addresses_end(deployment, tmp_path):
+    spec = REPLICATED | {"topology": "Cluster", "shards": 1, "tls": {"mode": "Required"}}
+    deployment.apply(**spec, network={"stableAddresses": True})
+    deployment.wait_ready()
+    deployment.ca_file = tmp_path / "ca.crt"
+    deployment.ca_file.write_bytes(deployment.read_secret(f"{deployment.name}-tls")["ca.crt"])
+    settle(deployment, spec)
+
+    def advertised():
+        [(_, _, *nodes)] = master(deployment).execute_command("CLUSTER", "SLOTS")
+        return {host.decode().partition(".")[2] for host, *_ in nodes}
+
+    assert advertised() == {f"{deployment.name}-members.default.svc"}
+    deployment.wait_until(
+        lambda: not any(master(deployment).config_get("stable-addresses").values()),
+        TIMEOUT_S,
+        "the addresses end",
+    )
+    assert advertised() == {f"{deployment.name}-members.default.svc"}
+
+
+def test_a_renewed_certificate_is_applied_only_when_the_members_have_loaded_it(deployment, tmp_path):
+    root = ca("root").public_bytes(Encoding.PEM)
+    issuer_key = KEYS["issuer"].private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
+
+    def renew(issuer, variant):
+        hosts = [f"*.{deployment.name}-members.default.svc"]
+        leaf, key = sign_member_certificate(issuer, issuer_key, "demo", hosts, time.time())
+        files = {"tls.crt": leaf + issuer.public_bytes(Encoding.PEM), "tls.key": key, "ca.crt": root}
+        deployment.write_secret(
+            "renewed", **{name: VARIANTS[variant](pem).decode() for name, pem in files.items()}
+        )
+
+    def loaded():
+        return {deployment.member_status(host)["certificate"] for host, _ in deployment.addresses()}
+
+    deployment.ca_file = tmp_path / "ca.crt"
+    deployment.ca_file.write_bytes(root)
+    renew(ca("issuer"), "indented")
+    settle(deployment, REPLICATED | {"tls": {"mode": "Required", "certificateSecretName": "renewed"}})
+    first = loaded()
+    renew(ca("issuer", ExtendedKeyUsage([ExtendedKeyUsageOID.SERVER_AUTH])), "CR")
+    wait_for_problem(deployment, "CertificateUnusable")
+    renew(ca("issuer"), "no final line break")
+    deployment.wait_until(
+        lambda: deployment.tls_applied() == "CertificateNotLoaded" or first.isdisjoint(loaded()),
+        TIMEOUT_S,
+        "the rotation",
+    )
+    deployment.wait_until(lambda: deployment.tls_applied() == "Required", TIMEOUT_S, "TLSApplied")
+    assert first.isdisjoint(loaded())
