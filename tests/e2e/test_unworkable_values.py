@@ -5,7 +5,7 @@ import pytest
 from devcluster.deployment import TIMEOUT_S, Deployment
 from tests.e2e.conftest import pod_uids
 from tests.e2e.reverting import REPLICATED, SURGE, claims, master, settle, under_quota, wait_for_problem
-from tests.e2e.unworkable_values import PATHS, with_mistake
+from tests.e2e.unworkable_values import NAMED_TOGETHER, PATHS, with_mistake
 
 GOOD = REPLICATED | SURGE
 QUICK = "storage.className"
@@ -36,7 +36,7 @@ def test_a_new_and_a_running_cluster_survive_the_value_and_its_revert(running, p
         for one in (running, new):
             one.apply(**with_mistake(GOOD, path))
         for one in (running, new):
-            wait_for_problem(one, f"spec.{path}")
+            wait_for_problem(one, f"spec.{next(filter(path.startswith, NAMED_TOGETHER), path)}")
         assert members <= pod_uids(running) and running.condition("ReplicationHealthy") == "True"
         for one in (running, new):
             settle(one, GOOD)

@@ -33,6 +33,7 @@ UNWORKABLE: dict[str, Any] = {
     "expose.sourceRanges": ["missing"],
     "placement.zoneKey": "not valid!",
     "maintenanceWindow.schedule": "0 0 missing * *",
+    "maintenanceWindow.duration": "1s",
     "maintenanceWindow.timeZone": "missing",
     "hibernationSchedule.*": "0 0 missing * *",
     "autoscaling.memory.min": "1Ti",
@@ -54,14 +55,16 @@ UNWORKABLE: dict[str, Any] = {
     "network.ipFamilies": ["IPv6"],
     "network.appProtocol": "not valid!",
 }
+# The status names these objects as a whole, because their fields only fail together.
+NAMED_TOGETHER = ("hibernationSchedule", "autoscaling.memory", "tls.issuerRef")
 WITHOUT_CASE = {
     "Every accepted value works": (
         "standalone durability.* failover.* maxReplicaLag memory.evictionPolicy storage.reclaim "
         "storage.autoReplace persistence.* auth.enabled auth.keepPreviousFor auth.rotateEvery "
         "auth.defaultUser tls.mode tls.clientAuthentication users.name users.limits.* userPolicy.* update.* "
-        "placement.spread.masters maintenanceWindow.duration podTemplate.terminationGracePeriodSeconds "
+        "placement.spread.masters podTemplate.terminationGracePeriodSeconds "
         "network.stableAddresses network.clusterDomain network.zoneLocalReads monitor.* autoscaling.mode "
-        "autoscaling.*PerSecond autoscaling.target* autoscaling.scaleDownDelay"
+        "autoscaling.*PerSecond autoscaling.target* autoscaling.scaleDownDelay network.serviceSyncSeconds"
     ),
     "A value fails only with certain data, which a new cluster lacks": (
         "topology shards memory.percentOfLimit autoscaling.memory.max autoscaling.shards.*"

@@ -198,7 +198,7 @@ def _report_secret(view: ClusterView, user: User, is_kept: bool, draft: Draft) -
         Blocker(
             BlockerReason.PASSWORD_MISSING,
             f"Secret {name} {problem}. User {user.name} {consequence}.",
-            f"Store a password in Secret {name} under any key.",
+            f"Store a password in Secret {name} under any key, or correct spec.users.passwordSecretName.",
         )
     )
 
@@ -211,7 +211,7 @@ def _report_refusal(view: ClusterView, user: User, draft: Draft) -> None:
             Blocker(
                 BlockerReason.USER_REFUSED,
                 f"Pod {pod} rejected ACL user {user.name}: {text}",
-                f"Correct the rules of user {user.name} in spec.users. Until then, the user is unchanged.",
+                f"Correct spec.users.acl of user {user.name}. Until then, the user is unchanged.",
             )
         )
 
