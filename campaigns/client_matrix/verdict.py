@@ -12,7 +12,7 @@ import re
 from dataclasses import dataclass, replace
 from typing import Final
 
-from campaigns.client_matrix.application import Cell, Outcome
+from campaigns.client_matrix.application import PUBLISHER, Cell, Outcome
 from campaigns.client_matrix.drivers import WAITING_FOR_TCP, Answer
 from campaigns.client_matrix.events import Event
 
@@ -29,10 +29,10 @@ class LibraryLimit:
     pattern: str
     count_max: int
     needs_tls: bool = False
-    pace: str = ""  # Empty for every pace.
+    paces: tuple[str, ...] = ()  # Empty for every pace.
 
     def applies_to(self, cell: Cell) -> bool:
-        if self.pace not in ("", cell.pace):
+        if self.paces and cell.pace not in self.paces:
             return False
         return (self.library, self.topology) == (cell.library.removesuffix("+timeouts"), cell.topology) and (
             cell.has_tls or not self.needs_tls
@@ -42,6 +42,7 @@ class LibraryLimit:
 # How each library reports a write that was in flight when its connection ended.
 NODE_REDIS_CLOSED: Final = "SocketClosedUnexpectedlyError|ECONNRESET|EPIPE"
 RUEIDIS_CLOSED: Final = "EOF|connection reset|broken pipe"
+NOT_REDIRECTED: Final = ("occasional", PUBLISHER)  # PUBLISH has no key, so it never gets MOVED.
 LIBRARY_LIMITS: Final = (
     # A connection ends with its master's Pod, and these clients never repeat a write.
     LibraryLimit("Jedis", "Replicated", "Unexpected end of stream|Connection reset|Broken pipe", 1),
@@ -51,9 +52,9 @@ LIBRARY_LIMITS: Final = (
     LibraryLimit("rueidis", "Replicated", RUEIDIS_CLOSED, 4),
     # A write can cross the close on the network, with any server. A busy client has been redirected before
     # that, and an idle client writes later. The error makes the client reconnect and refresh its slot map.
-    LibraryLimit("rueidis", "Cluster", RUEIDIS_CLOSED, 1, pace="occasional"),
-    LibraryLimit("node-redis", "Cluster", NODE_REDIS_CLOSED, 1, pace="occasional"),
-    LibraryLimit("valkey-glide", "Cluster", "ConnectionError", 1, pace="occasional"),
+    LibraryLimit("rueidis", "Cluster", RUEIDIS_CLOSED, 1, paces=NOT_REDIRECTED),
+    LibraryLimit("node-redis", "Cluster", NODE_REDIS_CLOSED, 1, paces=NOT_REDIRECTED),
+    LibraryLimit("valkey-glide", "Cluster", "ConnectionError", 1, paces=NOT_REDIRECTED),
     # A topology refresh closes the connection to a node that has left the map, with any command in flight.
     LibraryLimit("Lettuce", "Cluster", "^RedisException: Connection closed$", 1),
     # go-redis cannot see that an idle TLS connection is closed, and spends its four attempts on finding out.

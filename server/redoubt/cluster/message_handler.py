@@ -88,6 +88,8 @@ class MessageHandler(BusHandler):
             self._handle_pong(link, sender, message, now_ms)
         elif sender is not None:
             self._handle_other(sender, message, now_ms)
+        elif kind == messages.PUBLISH and cluster.bus.is_departing(message.sender):
+            pubsub.publish(cluster.state.pubsub, message.channel, message.payload)
 
     def _apply_header(self, sender: ClusterNode, message: Message, now_ms: int) -> None:
         """Record the header fields of a known node."""

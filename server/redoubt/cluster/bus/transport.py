@@ -202,7 +202,7 @@ class Bus(LinkOwner):
     def expire_unidentified(self, now_ms: int) -> None:
         """Close inbound links that have stayed unidentified for too long."""
         for link in self._unidentified:
-            if now_ms - link.created_ms > UNIDENTIFIED_MS_MAX:
+            if now_ms - link.created_ms > UNIDENTIFIED_MS_MAX and not self.is_departing(link.sender_id):
                 self.state.close(link)
 
     def links(self) -> list[BusLink]:
@@ -412,16 +412,10 @@ class Bus(LinkOwner):
 
     def publish(self, channel: bytes, payload: bytes, is_sharded: bool) -> None:
         """Send a Pub/Sub message to every known node, or only to this shard if `is_sharded`."""
-        topology = self.topology
         kind = messages.PUBLISH_SHARD if is_sharded else messages.PUBLISH
         header: Message | None = None
         packets = [b"", b"", b"", b""]  # by header format
-        for node in topology.node_list():
-            link = node.link
-            if link is None or not link.is_connected or link.is_closed or node is topology.myself:
-                continue
-            if not (topology.is_same_shard(node, topology.myself) if is_sharded else node.is_known):
-                continue
+        for link in self._audience(is_sharded):
             form = (1 if link.reads_light else 0) + (2 if link.is_encrypted else 0)
             if not packets[form]:
                 header = header or self.header(kind)
@@ -432,6 +426,29 @@ class Bus(LinkOwner):
             self._push(link, packets[form])
             if len(payload) >= LARGE_ARGUMENT_BYTES:
                 self._push(link, payload)
+
+    def is_departing(self, node_id: str) -> bool:
+        """Return whether a forgotten node still takes part in Pub/Sub.
+
+        The operator forgets the members of a removed shard before their Pods stop serving clients.
+        """
+        return self.state.config.await_role and self.topology.forgotten.get(node_id, 0) > self.state.now_ms
+
+    def _audience(self, is_sharded: bool) -> list[BusLink]:
+        topology = self.topology
+        links: list[BusLink] = []
+        for node in topology.node_list():
+            link = node.link
+            if link is None or not link.is_connected or link.is_closed or node is topology.myself:
+                continue
+            if not (topology.is_same_shard(node, topology.myself) if is_sharded else node.is_known):
+                continue
+            links.append(link)
+        if topology.forgotten and not is_sharded:
+            for node_id, inbound in self._unidentified_by_id.items():
+                if self.is_departing(node_id) and not inbound.is_closed:
+                    links.append(inbound)
+        return links
 
     def _link_for(self, node: ClusterNode, kind: int) -> BusLink | None:
         """Return the outbound link to a node. A vote request falls back to the inbound link.
