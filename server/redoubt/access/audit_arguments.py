@@ -25,8 +25,9 @@ _INSPECTIONS: Final = (
     "acl|dryrun", "acl|getuser", "acl|list", "acl|users", "client|list", "cluster|count-failure-reports",
     "cluster|replicas", "cluster|slaves", "cluster|syncslots", "commandlog|get", "commandlog|len",
     "config|get", "ft.config|get", "hotkeys|get", "lastsave", "latency|doctor", "latency|graph",
-    "latency|histogram", "latency|history", "latency|latest", "memory|prefixes", "module|list",
-    "redoubt|site-hello", "redoubt|status", "replconf", "role", "slowlog|get", "slowlog|len",
+    "latency|histogram", "latency|history", "latency|latest", "memory|prefixes", "memory|sample",
+    "module|list", "redoubt|site-hello", "redoubt|slot-load", "redoubt|status", "replconf", "role",
+    "slowlog|get", "slowlog|len",
 )  # fmt: skip
 # These affect other users or export data, but are neither in @admin nor writes without a key.
 _UNFLAGGED: Final = (

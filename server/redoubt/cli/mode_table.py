@@ -96,6 +96,13 @@ MODES: Final = (
         options=(ModeOption("--memory-samples", "<n>", "Number of keys to sample (default: 5000)."),),
     ),
     Mode(
+        "--memory-profile",
+        "memory.profile",
+        "Print memory statistics, a sample of <n> keys and the largest keys as JSON lines.",
+        "<n>",
+        (ModeOption("--memory-hot-seconds", "<sec>", "Also measure the busiest keys for <sec> seconds."),),
+    ),
+    Mode(
         "--cluster",
         "cluster.subcommands",
         "Run a cluster management command. `--cluster help` lists the commands.",

@@ -84,6 +84,17 @@ _MIGRATION_SWEPT: Final = metrics.counter(
 
 # How long a new member may stay unready. Slots that still have no owner then are a cluster-wide problem.
 _DISCOVERY_MS_MAX: Final = 10_000
+_LARGEST_SLOT: Final = metrics.gauge("redoubt_cluster_largest_slot", "The master's slot with the most data.")
+_LARGEST_SHARE: Final = metrics.gauge(
+    "redoubt_cluster_largest_slot_ratio", "Fraction of the master's data that is in its largest slot."
+)
+_BUSIEST_SLOT: Final = metrics.gauge(
+    "redoubt_cluster_busiest_slot", "The master's slot with the most commands in the last two minutes."
+)
+_BUSIEST_SHARE: Final = metrics.gauge(
+    "redoubt_cluster_busiest_slot_ratio",
+    "Estimated fraction of the master's commands that go to its busiest slot. 0 under little traffic.",
+)
 
 
 def samples(state: ServerState) -> list[Sample]:
@@ -175,6 +186,22 @@ def symptom_samples(state: ServerState) -> list[metrics.Sample]:
     return [_SYMPTOM.sample(int(bool(cluster.health.symptom())))] if isinstance(cluster, Cluster) else []
 
 
+def skew_samples(state: ServerState) -> list[metrics.Sample]:
+    """Return the largest and the busiest slot of a master. More shards cannot divide either slot."""
+    cluster = state.cluster
+    if not isinstance(cluster, Cluster) or state.replication.is_replica or state.config.hides_cluster:
+        return []
+    largest, data_share = cluster.usage.largest()
+    busiest, command_share = state.maintenance.slot_load.busiest(state.now_ms)
+    return [
+        _LARGEST_SLOT.sample(largest),
+        _LARGEST_SHARE.sample(round(data_share, 4)),
+        _BUSIEST_SLOT.sample(busiest),
+        _BUSIEST_SHARE.sample(round(command_share, 4)),
+    ]
+
+
+metrics.register(skew_samples, [_LARGEST_SLOT, _LARGEST_SHARE, _BUSIEST_SLOT, _BUSIEST_SHARE])
 metrics.register(symptom_samples, [_SYMPTOM])
 metrics.register(refusal_samples, [_REFUSES_WRITES])
 info.register("cluster", migration_section)

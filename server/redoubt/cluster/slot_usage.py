@@ -9,7 +9,7 @@ Source: CLUSTER SLOT-STATS in the documentation of Redis 8.2 and Valkey 8.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from redoubt.clients import meters
 from redoubt.cluster.slots import SLOTS, slots_of
@@ -20,6 +20,9 @@ from redoubt.statistics.large_commands import request_bytes
 
 if TYPE_CHECKING:
     from redoubt.state.server import ServerState, Session
+
+# The search for the largest slot visits all slots, which is too slow for every scrape.
+LARGEST_VALID_MS: Final = 30_000
 
 
 class SlotUsage(UsageMeter):
@@ -32,6 +35,8 @@ class SlotUsage(UsageMeter):
         self.bytes_in: list[int] = []
         self.bytes_out: list[int] = []
         self._owned = 0
+        self._largest = (0, 0.0)
+        self._largest_until_ms = 0
         self.reset()
 
     def start(self) -> None:
@@ -59,6 +64,21 @@ class SlotUsage(UsageMeter):
             for slot in slots_of(owned ^ self._owned):
                 self.cpu_usec[slot] = self.bytes_in[slot] = self.bytes_out[slot] = 0
         self._owned = owned
+        self._largest_until_ms = 0
+
+    def largest(self) -> tuple[int, float]:
+        """Return the largest slot of the largest database, and its share of all keys and values in bytes."""
+        if self.state.now_ms >= self._largest_until_ms:
+            sizes = [one.key_bytes + one.value_bytes for one in self.state.keyspaces]
+            if not any(sizes):
+                return 0, 0.0
+            found = most = 0
+            for slot, table in enumerate(self.state.keyspaces[sizes.index(max(sizes))].tables):
+                if table is not None and table.content_bytes > most:
+                    found, most = slot, table.content_bytes
+            self._largest = (found, most / sum(sizes))
+            self._largest_until_ms = self.state.now_ms + LARGEST_VALID_MS
+        return self._largest
 
     def note(
         self, ctx: Session, row: declare.Row, argv: list[bytes], reply: Reply, usec: int, fed_bytes: int

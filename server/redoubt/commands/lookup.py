@@ -34,10 +34,9 @@ def read(ctx: Session, key: bytes) -> Value | None:
     """Look up a key for reading, and count the hit or miss."""
     value = ctx.db.read(key, ctx.now_ms)
     if value is None:
-        ctx.state.statistics.keyspace_misses += 1
-        ctx.notify(EVENT_MISS, b"keymiss", key)
+        count_miss(ctx, key)
     else:
-        ctx.state.statistics.keyspace_hits += 1
+        count_hit(ctx, key)
     return value
 
 
@@ -45,10 +44,9 @@ def read_no_touch(ctx: Session, key: bytes) -> Value | None:
     """Like `read`, but do not update the key's LRU or LFU data."""
     value = ctx.db.peek(key, ctx.now_ms, is_read=True)
     if value is None:
-        ctx.state.statistics.keyspace_misses += 1
-        ctx.notify(EVENT_MISS, b"keymiss", key)
+        count_miss(ctx, key)
     else:
-        ctx.state.statistics.keyspace_hits += 1
+        count_hit(ctx, key)
     return value
 
 
@@ -56,16 +54,30 @@ def read_text(ctx: Session, key: bytes) -> Text | None:
     """Look up a string for reading. Raise CommandError for another type."""
     value = ctx.db.read(key, ctx.now_ms)
     if isinstance(value, bytes):  # the most common case and the cheapest check
-        ctx.state.statistics.keyspace_hits += 1
+        count_hit(ctx, key)
         return value
     if value is None:
-        ctx.state.statistics.keyspace_misses += 1
-        ctx.notify(EVENT_MISS, b"keymiss", key)
+        count_miss(ctx, key)
         return None
-    ctx.state.statistics.keyspace_hits += 1
+    count_hit(ctx, key)
     if isinstance(value, Structure):
         raise CommandError(WRONG_TYPE)
     return uncompressed(value)
+
+
+def count_hit(ctx: Session, key: bytes) -> None:
+    """Count a read that has found its key."""
+    ctx.state.statistics.keyspace_hits += 1
+    if ctx.db.tracking.prefixes is not None:
+        ctx.db.tracking.prefixes.hits.add(key)
+
+
+def count_miss(ctx: Session, key: bytes) -> None:
+    """Count and notify a read that has just missed."""
+    ctx.state.statistics.keyspace_misses += 1
+    if ctx.db.tracking.prefixes is not None:
+        ctx.db.tracking.prefixes.add_miss(key)
+    ctx.notify(EVENT_MISS, b"keymiss", key)
 
 
 def writable_text(ctx: Session, key: bytes) -> Text | None:

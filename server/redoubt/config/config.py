@@ -234,6 +234,7 @@ class Config:
     lfu_log_factor: int = 10
     lfu_decay_time: int = 1
     hit_ratio_window: int = 300
+    key_prefixes: tuple[str, ...] = ()
     lua_memory_limit: int = 268_435_456
     huge_pages: bool = True
 

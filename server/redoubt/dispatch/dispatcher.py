@@ -40,6 +40,7 @@ from redoubt.dispatch.slow_commands import NEVER_US, SlowCommands
 from redoubt.hooks.memory import UNGUARDED
 from redoubt.resp.replies import NO_REPLY, CommandError, ErrorReply, Reply
 from redoubt.state.server import Dispatcher, ServerState, Session, UsageMeter, Waiter
+from redoubt.statistics.slot_load import COMMANDS_PER_SAMPLE
 
 if TYPE_CHECKING:
     from redoubt.data.storage.hash_table import Bucket
@@ -70,6 +71,7 @@ class CommandDispatcher(Dispatcher):
         self.sample_every = SAMPLE_EVERY
         self.until_sample = SAMPLE_EVERY
         self.is_early = False  # the next sample was requested early, and represents only its own command
+        self.until_slot_sample = COMMANDS_PER_SAMPLE
         self.meter: UsageMeter | None = None
         self.is_monitored = False
         self.slow_commands: SlowCommands  # set by the node
@@ -326,6 +328,7 @@ class CommandDispatcher(Dispatcher):
         if self.until_sample <= 0:
             self.until_sample = self.sample_every
             self.is_early = False
+            self.sample_slot(ctx, row, argv)
         self.untimed_start_us = start_us
         self.untimed_start_at = self.until_sample
         if self.is_monitored and row.flags & SKIP_MONITOR:
@@ -355,6 +358,16 @@ class CommandDispatcher(Dispatcher):
             self.serve_ready()
         return reply
 
+    def sample_slot(self, ctx: Session, row: Row, argv: list[bytes]) -> None:
+        """Count the commands since the last timed sample, and record this command's slot if that is due."""
+        self.until_slot_sample -= self.sample_every
+        if self.until_slot_sample <= 0:
+            load = self.state.maintenance.slot_load
+            self.until_slot_sample += load.next_distance()
+            keys = keys_of(row, argv) if row.key_specs and ctx.db.is_cluster else None
+            if keys:
+                load.add(ctx.db.slot_of(keys[0]), self.state.now_ms)
+
     def record_slow(self, ctx: Session, row: Row, argv: list[bytes], duration_us: int) -> None:
         """Record a slow command if it has completed. The duration excludes any wait."""
         waiter = ctx.wait.waiter
@@ -375,6 +388,7 @@ class CommandDispatcher(Dispatcher):
         surplus = self.until_sample - 1
         if surplus > 0:
             self.until_sample -= surplus
+            self.until_slot_sample += surplus
             self.untimed_start_at -= surplus
             self.is_early = True
 

@@ -7,7 +7,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from redoubt.statistics.growth import Growth
 from redoubt.statistics.hit_ratio_curve import HitRatioCurve
+from redoubt.statistics.slot_load import SlotLoad
 
 if TYPE_CHECKING:
     from redoubt.command_table.declare import Row
@@ -28,6 +30,12 @@ class MaintenanceHook:
         # Set while a writable replica expires the data of its own clients.
         self.is_expiring_locally = False
         self.hit_ratio_curve = HitRatioCurve()
+        self.growth = Growth()
+        self.slot_load = SlotLoad()
+
+    def reset_prefixes(self) -> str:
+        """Count the prefixes of `key-prefixes` from zero. Return "", as a listener of a directive does."""
+        return ""
 
     def has_room(self) -> bool:
         """Evict keys if maxmemory is exceeded. Return False if the command must be refused."""

@@ -14,15 +14,17 @@ from typing import TYPE_CHECKING, Final
 from redoubt.command_table.gates import GATE_LOADING
 from redoubt.data.keyspace.eviction import Evictor
 from redoubt.data.keyspace.memory import used_memory
+from redoubt.data.keyspace.miss_causes import MissCauses
 from redoubt.data.native.buckets.entries import adopt_keys
 from redoubt.data.native.buckets.miniatures import RECORDS_MAX, Miniatures
 from redoubt.data.storage.sizes import EXPIRY_BYTES, size_of_name
-from redoubt.statistics.hit_ratio_curve import FACTORS, HitRatioCurve
+from redoubt.maintenance.large_keys import LargeKeys
+from redoubt.statistics.hit_ratio_curve import CURRENT, FACTORS, HitRatioCurve
 
 if TYPE_CHECKING:
     from redoubt.state.server import ServerState
 
-# The work of the walk per tick, about 0.3 ms. An examined key costs 1.
+# The work of the walk per tick, about 0.5 ms. An examined key costs 1.
 WALK_WORK: Final = 8192
 BUCKET_WORK: Final = 3
 ADOPTION_WORK: Final = 8
@@ -38,8 +40,6 @@ SAMPLED_PER_S_MAX: Final = 200
 SPARSE_SHARE: Final = 4
 # The times in the records last longer than this.
 LIFETIME_MS: Final = 200 * 86_400_000
-# Sampled misses that wait for real misses to explain. More would blame later misses on an old cause.
-UNMATCHED_SAMPLES_MAX: Final = 64
 
 
 class CacheEstimate:
@@ -67,8 +67,8 @@ class CacheEstimate:
         self._hits = 0
         self._misses = 0
         self._evicted_keys = 0
-        self._unmatched_evicted = 0.0
-        self._unmatched_expired = 0.0
+        self._causes = MissCauses()
+        self.large_keys = LargeKeys(state.keyspaces, evictor.tracking)
 
     def tick(self, now_ms: int) -> None:
         tracking, statistics = self.evictor.tracking, self.state.statistics
@@ -108,6 +108,7 @@ class CacheEstimate:
         self._set_limits(miniatures)
         if now_ms - self._checked_ms >= 1000:
             self._adapt_rate(miniatures, now_ms)
+        self.large_keys.tick(miniatures)
         if self._is_walking():
             self._walk()
             miniatures.take_misses()
@@ -131,6 +132,7 @@ class CacheEstimate:
 
     def _install(self, miniatures: Miniatures | None) -> None:
         self.evictor.tracking.miniatures = miniatures
+        self.large_keys.restart(0 if miniatures is None else self.evictor.limit_bytes)
         for keyspace in self.state.keyspaces:
             keyspace.track(self.evictor.tracking)
 
@@ -143,8 +145,10 @@ class CacheEstimate:
                 overhead += (
                     keyspace.table_bytes() + keyspace.expiring_count * EXPIRY_BYTES + keyspace.search_bytes
                 )
-        limits = [self.evictor.limit_bytes * factor - self.evictor.buffer_bytes for factor in FACTORS]
-        miniatures.set_limits(limits, size_of_name(0) + overhead / max(keys, 1))
+        miniatures.set_limits(self._limits(), size_of_name(0) + overhead / max(keys, 1))
+
+    def _limits(self) -> list[float]:
+        return [self.evictor.limit_bytes * factor - self.evictor.buffer_bytes for factor in FACTORS]
 
     def _adapt_rate(self, miniatures: Miniatures, now_ms: int) -> None:
         keys = sum([keyspace.key_count for keyspace in self.state.keyspaces])
@@ -169,6 +173,7 @@ class CacheEstimate:
             if self._position < keyspace.buckets.count:
                 values = keyspace.buckets[self._position].values
                 work += BUCKET_WORK + len(values) + ADOPTION_WORK * adopt_keys(values, access)
+                self.large_keys.adopt(self._database, keyspace.buckets[self._position])
                 self._position += 1
             else:
                 self._database += 1
@@ -191,21 +196,35 @@ class CacheEstimate:
         interval.sampled_misses += evicted + expired + never_stored
         for index in range(len(FACTORS)):
             interval.miniature_misses[index] += sampled[index]
-        self._attribute(misses, evicted, expired, UNMATCHED_SAMPLES_MAX / rate)
+        self._attribute(misses, evicted, expired, rate)
         if statistics.evicted_keys > self._evicted_keys and not self._was_full:
             self._was_full = True
             self.curve.unsettle()
-        self.curve.advance(now_ms, self.state.config.hit_ratio_window * 1000)
+        window_ms = self.state.config.hit_ratio_window * 1000
+        if self.curve.is_due(now_ms, window_ms):
+            self._compare_sizes(miniatures)
+        self.curve.advance(now_ms, window_ms)
 
-    def _attribute(self, misses: int, evicted: float, expired: float, unmatched_max: float) -> None:
-        """Divide real misses among the causes. One sampled miss can explain the misses of several ticks."""
+    def _compare_sizes(self, miniatures: Miniatures) -> None:
+        """Record what the curve needs to check the model against the server."""
+        interval, held = self.curve.current, miniatures.held_bytes()
+        used = used_memory(self.state.keyspaces)
+        # Below the smallest size of the curve, an error changes no prediction.
+        interval.size_error = (held[CURRENT] - used) / max(float(used), self._limit_bytes * FACTORS[0])
+        interval.grown_share = miniatures.grown_share()
+        if not self._was_full and not any(one.expiring_count for one in self.state.keyspaces):
+            # No key has left the server by itself, so each record stands for an existing key.
+            keys = sum([keyspace.key_count for keyspace in self.state.keyspaces])
+            interval.key_scale = keys * miniatures.rate() / max(miniatures.count, 1)
+        for index, limit in enumerate(self._limits()[:CURRENT]):
+            if held[index] > limit + 1:
+                interval.refusing_sizes = index + 1
+
+    def _attribute(self, misses: int, evicted: float, expired: float, rate: float) -> None:
         statistics = self.state.statistics
-        evicted += self._unmatched_evicted
-        expired += self._unmatched_expired
-        explained = min(misses, int(evicted + expired))
-        by_eviction = min(int(explained * evicted / (evicted + expired) + 0.5), explained) if explained else 0
+        self._causes.evicted += evicted
+        self._causes.expired += expired
+        by_eviction, by_expiry, others = self._causes.divide(misses, rate)
         statistics.misses_evicted += by_eviction
-        statistics.misses_expired += explained - by_eviction
-        statistics.misses_never_stored += misses - explained
-        self._unmatched_evicted = min(max(evicted - by_eviction, 0.0), unmatched_max)
-        self._unmatched_expired = min(max(expired - (explained - by_eviction), 0.0), unmatched_max)
+        statistics.misses_expired += by_expiry
+        statistics.misses_never_stored += others

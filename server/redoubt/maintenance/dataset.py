@@ -13,11 +13,12 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
 from redoubt.clients.keyspace_events import EVENT_EVICTED
-from redoubt.command_table.gates import GATE_MEMORY, GATES_FROZEN
+from redoubt.command_table.gates import GATE_LOADING, GATE_MEMORY, GATES_FROZEN
 from redoubt.data.keyspace.access_hints import clear_stamps
 from redoubt.data.keyspace.active_expiry import ActiveExpiry
 from redoubt.data.keyspace.eviction import Evictor
 from redoubt.data.keyspace.memory import release_slice, used_memory
+from redoubt.data.keyspace.prefix_counters import PrefixCounters
 from redoubt.data.keyspace.slot_tables import continue_absorb
 from redoubt.hooks.dataset import MaintenanceHook
 from redoubt.hooks.memory import UNGUARDED
@@ -90,6 +91,13 @@ class Maintenance(MaintenanceHook):
         for name in _DIRECTIVES:
             state.config.on_change(name, self.apply_config)
         self.apply_config()
+        state.config.on_change("key-prefixes", self.reset_prefixes)
+        self.reset_prefixes()
+
+    def reset_prefixes(self) -> str:
+        prefixes = [prefix.encode() for prefix in self.state.config.key_prefixes]
+        self.evictor.tracking.prefixes = PrefixCounters(prefixes) if prefixes else None
+        return ""
 
     def apply_config(self) -> str:
         config = self.state.config
@@ -194,8 +202,18 @@ class Maintenance(MaintenanceHook):
                 clear_stamps(keyspace)
         self.evictor.victims.trim()
         self.estimate.tick(now_ms)
+        self._update_statistics(now_ms)
         for job in (self._absorbing, self._freeing, self._expiring, self._evicting):
             self.state.wake(job)
+
+    def _update_statistics(self, now_ms: int) -> None:
+        state, prefixes = self.state, self.evictor.tracking.prefixes
+        if prefixes is not None:
+            prefixes.tick(self.evictor.tracking.miniatures)
+        if state.gates & GATE_LOADING or (state.replication.is_replica and not state.replication.link_is_up):
+            self.growth.clear()
+        elif now_ms >= self.growth.due_ms:
+            self.growth.add(now_ms, used_memory(state.keyspaces))
 
     def rest(self) -> None:
         """Replace `tick` on a quiet server, where only keys can expire."""
@@ -299,6 +317,9 @@ class Maintenance(MaintenanceHook):
     def key_evicted(self, database: int, key: bytes) -> None:
         """Count, notify and propagate an eviction."""
         self.state.statistics.evicted_keys += 1
+        self.estimate.large_keys.evicted(database, key)
+        if self.evictor.tracking.prefixes is not None:
+            self.evictor.tracking.prefixes.evictions.add(key)
         if self.evictor.tracking.has_stamps:
             self.state.statistics.count_evicted_idle(self.evictor.victims.idle_ms)
         if self.evictor.limit_bytes == self.state.memory.dataset_limit_bytes:

@@ -21,7 +21,7 @@ FACTOR_NAMES: Final = [str(factor).removesuffix(".0") for factor in FACTORS]
 HIT_RATIO: Final = gauge(
     "redoubt_cache_estimated_hit_ratio",
     "Estimated hit ratio with `memory_factor` times the current maxmemory, from 0.25 to 4. The value for 1 "
-    "is measured. Absent while there is no estimate.",
+    "is measured. 0 for a size that would refuse writes. Absent while there is no estimate.",
 )
 READS: Final = gauge(
     "redoubt_cache_estimate_reads_per_second",
@@ -44,9 +44,13 @@ def cache_fields(state: ServerState) -> Fields:
     """Return the fields of INFO cache."""
     curve, statistics = state.maintenance.hit_ratio_curve, state.statistics
     status = "settled" if curve.is_settled() else "preliminary" if curve.ratios else "collecting"
+    if curve.mismatch:
+        status = "unreliable"
     fields: Fields = [
         ("hit_ratio_estimate", "off" if state.keyspaces[0].tracking.miniatures is None else status)
     ]
+    if curve.mismatch:
+        fields.append(("hit_ratio_estimate_mismatch", curve.mismatch))
     for index, ratio in enumerate(curve.ratios):
         fields.append((f"hit_ratio_at_{int(FACTORS[index] * 100)}_percent", f"{ratio:.4f}"))
     for cause, count in _misses(state):
@@ -54,6 +58,8 @@ def cache_fields(state: ServerState) -> Fields:
     average_ms = statistics.evicted_idle_ms // max(sum(statistics.evicted_idle_counts), 1)
     fields.append(("evicted_key_idle_ms_avg", average_ms))
     fields.append(("evicted_key_idle_ms_last", statistics.evicted_idle_ms_last))
+    fields.append(("dataset_growth_bytes", state.maintenance.growth.grown_bytes))
+    fields.append(("dataset_growth_seconds", state.maintenance.growth.period_ms // 1000))
     return fields
 
 

@@ -1,8 +1,9 @@
 """Estimates the memory of each key prefix from a sample, for MEMORY PREFIXES and the metrics.
 
-Keys have no owner, so a prefix is the closest substitute for a team. The metrics use only the prefixes of the
-users' key patterns. The endpoint needs no password, so it must not reveal key names, and clients must not be
-able to create time series by writing keys. Importing this module registers the metrics.
+Keys have no owner, so a prefix is the closest substitute for a team. The metrics use only the prefixes of
+`key-prefixes` and of the users' key patterns. The endpoint needs no password, so it must not reveal key
+names, and clients must not be able to create time series by writing keys. Importing this module registers the
+metrics, including the counters of `redoubt.data.keyspace.prefix_counters`.
 
 The server knows the exact total. A sample that misses a few huge keys therefore shows as unattributed memory,
 and a sample that hits a huge key is corrected.
@@ -14,9 +15,10 @@ import re
 from typing import TYPE_CHECKING, Final
 
 from redoubt.data.keyspace.memory import usage_of, used_memory
+from redoubt.data.keyspace.prefix_counters import PREFIX_CAUSES, prefix_index
 from redoubt.reports import metrics
 from redoubt.reports.key_sample import sample_keys
-from redoubt.reports.metrics import Sample, gauge, labels
+from redoubt.reports.metrics import Sample, counter, gauge, labels
 
 if TYPE_CHECKING:
     from redoubt.data.keyspace.database import Keyspace
@@ -35,11 +37,24 @@ _LITERAL_START: Final = re.compile(rb"[^*?\[\\]*")
 
 MEMORY: Final = gauge(
     "redoubt_key_prefix_memory_bytes",
-    "Estimated memory of the keys with each prefix of the ACL users' key patterns, in bytes. The label "
-    "prefix is (other) for the remaining keys, and (unattributed) for memory that the sample misses.",
+    "Estimated memory of the keys with each prefix of key-prefixes or of the ACL users' key patterns, in "
+    "bytes. The label prefix is (other) for the remaining keys, and (unattributed) for memory that the "
+    "sample misses.",
 )
 KEYS: Final = gauge(
-    "redoubt_key_prefix_keys", "Estimated number of keys with each prefix of the ACL users' key patterns."
+    "redoubt_key_prefix_keys",
+    "Estimated number of keys with each prefix of key-prefixes or of the ACL users' key patterns.",
+)
+HITS: Final = counter(
+    "redoubt_key_prefix_hits_total", "Estimated number of hits for each prefix of key-prefixes."
+)
+MISSES: Final = counter(
+    "redoubt_key_prefix_misses_total",
+    "Estimated number of misses for each prefix of key-prefixes, by `cause`: evicted, expired or "
+    "never_stored. The cause is unknown on a replica, and on a master whose hit ratio estimate is off.",
+)
+EVICTED: Final = counter(
+    "redoubt_key_prefix_evicted_keys_total", "Estimated number of evictions for each prefix of key-prefixes."
 )
 
 
@@ -117,9 +132,11 @@ def delimited_prefix(key: bytes, delimiter: bytes, depth: int) -> bytes:
 
 
 def prefix_samples(state: ServerState) -> list[Sample]:
-    """Return the metrics. If no user has a key pattern with a prefix, no sample is needed."""
+    """Return the metrics. Without any known prefix, no sample is needed."""
     known = _user_prefixes(state)
-    if not known:
+    counters = state.keyspaces[0].tracking.prefixes
+    declared = [] if counters is None else counters.prefixes
+    if not known and not declared:
         key_count = sum([len(keyspace) for keyspace in state.keyspaces])
         return [
             MEMORY.sample(used_memory(state.keyspaces), _label(OTHER)),
@@ -128,9 +145,27 @@ def prefix_samples(state: ServerState) -> list[Sample]:
     lengths = sorted({len(prefix) for prefix in known})
     sample = KeySample(state.keyspaces, SAMPLES_DEFAULT)
     samples = [MEMORY.sample(sample.unattributed_bytes(), _label(UNATTRIBUTED))]
-    for usage in sample.grouped([_shortest(key.name, known, lengths) for key in sample.keys], SERIES_MAX):
+    prefixes = []
+    for key in sample.keys:
+        index = prefix_index(declared, key.name)
+        prefixes.append(declared[index] if index < len(declared) else _shortest(key.name, known, lengths))
+    for usage in sample.grouped(prefixes, SERIES_MAX):
         samples.append(MEMORY.sample(round(usage.size_bytes), _label(usage.name)))
         samples.append(KEYS.sample(round(usage.keys), _label(usage.name)))
+    return samples
+
+
+def counter_samples(state: ServerState) -> list[Sample]:
+    """Return the hits, misses and evictions of the declared prefixes."""
+    counters = state.keyspaces[0].tracking.prefixes
+    samples: list[Sample] = []
+    if counters is not None:
+        for index, prefix in enumerate([*counters.prefixes, OTHER]):
+            label = _label(prefix)
+            samples.append(HITS.sample(counters.hits.counts[index], label))
+            samples.append(EVICTED.sample(counters.evictions.counts[index], label))
+            for cause, count in zip(PREFIX_CAUSES, counters.misses[index], strict=True):
+                samples.append(MISSES.sample(count, f'{label},cause="{cause}"'))
     return samples
 
 
@@ -168,3 +203,4 @@ def _size_of(usage: Usage) -> float:
 
 
 metrics.register(prefix_samples, [MEMORY, KEYS])
+metrics.register(counter_samples, [HITS, MISSES, EVICTED])

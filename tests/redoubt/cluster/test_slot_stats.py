@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from redoubt.data.storage.sizes import EXPIRY_BYTES
+from redoubt.reports import metrics
 from redoubt.resp.replies import ErrorReply, encode_command
 from redoubt.statistics.large_commands import request_bytes
 from tests.redoubt.cluster.test_routing import ALONE, HALF, node
@@ -134,3 +135,18 @@ def test_the_size_of_a_command_is_that_on_the_wire() -> None:
 )
 def test_malformed_slot_stats_arguments_are_refused(line: str, error: bytes) -> None:
     assert node().ask("CLUSTER", "SLOT-STATS", *line.split()) == ErrorReply(error)
+
+
+def test_the_busiest_and_the_largest_slot_are_known_without_a_directive() -> None:
+    client = node()
+    client.pipeline(f"SET foo {'x' * 9000}", f"SET hello {'x' * 1000}")
+    for _ in range(20):
+        client.pipeline(*(["GET bar"] * 3 + ["STRLEN hello"]) * 300)
+    names = [f"redoubt_cluster_{kind}_slot{end}" for kind in ("largest", "busiest") for end in ("", "_ratio")]
+    state = client.harness.node.state
+    found = dict(line.split()[:2] for line in "".join(metrics.render(state, set(names))).splitlines())
+    assert [float(found[name]) for name in names] == pytest.approx([FOO, 0.9, BAR, 0.75], abs=0.2)
+    reply: Any = client.ask("REDOUBT", "SLOT-LOAD")
+    minutes = 1 + state.now_ms % 60_000 / 60_000
+    assert reply[::2] == [HELLO, BAR] and sum(reply[1::2]) * minutes == pytest.approx(24_000, rel=0.2)
+    assert state.maintenance.slot_load.commands_per_minute(BAR, state.now_ms + 120_000) == 0

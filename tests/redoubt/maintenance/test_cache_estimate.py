@@ -6,6 +6,8 @@ from random import Random
 
 import pytest
 
+from redoubt.statistics.growth import Growth
+from redoubt.statistics.hit_ratio_curve import FACTORS, HitRatioCurve
 from tests.redoubt.harness import Client, Harness
 
 VALUE = Random(1).randbytes(6000)
@@ -163,3 +165,93 @@ def test_a_cache_that_refuses_writes_has_no_estimate() -> None:
         client.ask("MGET", *range(600))
         harness.advance(1000)
     assert "hit_ratio_at_200_percent" not in client.info("cache")
+
+
+def read_pages(harness: Harness, client: Client, ticks: int, also: str = "PING") -> dict[str, str]:
+    """Read and fill 1,500 pages of 1 KB at random, and return INFO cache."""
+    random = Random(ticks)
+    for _ in range(ticks):
+        keys = random.sample(range(1500), 60)
+        client.pipeline(also)
+        missed = [key for key, value in zip(keys, client.ask("MGET", *keys), strict=True) if value is None]
+        client.ask("MSET", "written", 1, *(word for key in missed for word in (key, VALUE[:900])))
+        harness.advance(100)
+    return client.info("cache")
+
+
+@pytest.mark.parametrize(("policy", "is_older"), [("allkeys-lru", True), ("allkeys-lfu", False)])
+def test_a_large_busy_key_counts_once_in_a_sample(policy: str, is_older: bool) -> None:
+    harness, client = cache(policy, 0 if is_older else 6_000_000)
+    for _ in range(440):
+        client.ask("RPUSH", "feed", VALUE)
+    client.ask("CONFIG", "SET", "maxmemory", 6_000_000, "lfu-log-factor", 0)
+    harness.advance(200)
+    harness.node.maintenance.evictor.tracking.miniatures.lower_rate(0.9)
+    predicted = read_pages(harness, client, 200, "LLEN feed")["hit_ratio_at_50_percent"]
+    client.ask("CONFIG", "SET", "maxmemory", 3_000_000)
+    measured = read_pages(harness, client, 80, "LLEN feed")["hit_ratio_at_100_percent"]
+    assert float(predicted) == pytest.approx(float(measured), abs=0.05) and float(measured) < 0.4
+
+
+@pytest.mark.parametrize("command", ["PING", "DEL feed"])
+def test_an_idle_or_deleted_large_key_leaves_room_in_the_estimate(command: str) -> None:
+    harness, client = cache(maxmemory=6_000_000)
+    harness.node.maintenance.evictor.tracking.miniatures.lower_rate(0.5)
+    client.ask("SET", "feed", Random(1).randbytes(2_600_000))
+    harness.advance(200)
+    assert float(read_pages(harness, client, 200, command)["hit_ratio_at_50_percent"]) > 0.95
+
+
+def test_a_size_that_would_refuse_writes_has_no_hits() -> None:
+    harness, client = cache("volatile-lru", 2_500_000)
+    found = read_pages(harness, client, 200)
+    assert found["hit_ratio_at_50_percent"] == "0.0000" and float(found["hit_ratio_at_75_percent"]) > 0.95
+
+
+@pytest.mark.parametrize(("fields_per_write", "mismatch"), [(1, "growing_values"), (10, None)])
+def test_hashes_that_fill_field_by_field_get_no_estimate(fields_per_write: int, mismatch: str | None) -> None:
+    (harness, client), random = cache(), Random(1)
+    for _ in range(80):
+        for key, first in ((random.randrange(200), random.randrange(10)) for _ in range(30)):
+            if client.ask("HGET", key, first) is None:
+                for field in range(first, first + fields_per_write):
+                    client.ask("HSET", key, field % 10, VALUE[:60])
+        harness.advance(100)
+    found = client.info("cache")
+    assert found.get("hit_ratio_estimate_mismatch") == mismatch
+    assert ("hit_ratio_at_50_percent" in found) == (mismatch is None)
+
+
+def test_a_model_of_another_size_gives_no_estimate() -> None:
+    harness, client = cache(maxmemory=60_000_000)
+    miniatures = harness.node.maintenance.evictor.tracking.miniatures
+    miniatures.lower_rate(0.5)
+    names = (b"blob:%d" % number for number in range(400))
+    for name in [one for one in names if not miniatures.samples(hash(one) % 2**64)][:40]:
+        client.ask("SET", name, Random(1).randbytes(200_000))
+    found = read_pages(harness, client, 60)
+    assert (found["hit_ratio_estimate"], found["hit_ratio_estimate_mismatch"]) == ("unreliable", "size")
+
+
+@pytest.mark.parametrize(("modeled", "mismatch"), [(200.0, "hit_ratio"), (280.0, ""), (400.0, "hit_ratio")])
+def test_a_model_with_another_hit_ratio_gives_no_estimate(modeled: float, mismatch: str) -> None:
+    curve = HitRatioCurve()
+    for now_ms in (1000, 2000):
+        interval = curve.current
+        interval.reads, interval.sampled_reads = 1000, 1000.0
+        interval.misses, interval.sampled_misses = 300, 300.0
+        interval.miniature_misses = [modeled] * len(FACTORS)
+        curve.advance(now_ms, 10_000)
+    assert (curve.mismatch, not curve.ratios) == (mismatch, bool(mismatch))
+
+
+def test_the_growth_covers_the_last_half_hour() -> None:
+    growth = Growth()
+    for step in range(100):
+        growth.add(step * 30_000, max(step, 70) * 1000)
+    assert (growth.grown_bytes, growth.period_ms) == (29_000, 1_800_000)
+    harness, client = cache()
+    client.ask("SET", "key", VALUE)
+    harness.advance(32_000)
+    found = client.info("cache")
+    assert 6000 < int(found["dataset_growth_bytes"]) < 7000 and found["dataset_growth_seconds"] == "30"

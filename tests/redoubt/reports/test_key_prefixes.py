@@ -88,3 +88,53 @@ def test_the_metrics_have_only_a_bounded_number_of_the_users_prefixes() -> None:
     client.ask("ACL", "SETUSER", "many", *(f"~team{at}:*" for at in range(80)))
     client.pipeline(*(f"SET team{at}:1 x" for at in range(80)))
     assert len(scraped(server)) == key_prefixes.SERIES_MAX + 2 and "web:" in scraped(server)
+
+
+def counted(server: Harness, name: str) -> dict[str, int]:
+    """Return the nonzero series of a counter by their label values."""
+    server.advance(100)
+    text = "".join(metrics.render(server.node.state, {f"redoubt_key_prefix_{name}_total"}))
+    series = re.findall(r"\{(.*)} ([1-9]\d*)", text)
+    return {" ".join(labels.split('"')[1::2]): int(count) for labels, count in series}
+
+
+def test_declared_prefixes_count_hits_evictions_and_misses_by_cause() -> None:
+    server = Harness("--maxmemory-policy", "allkeys-lru", "--maxmemory", "100000")
+    client = server.connect()
+    client.ask("CONFIG", "SET", "key-prefixes", "web: web:cart: batch:")
+    server.advance(200)
+    client.pipeline("SET web:1 v", "HSET web:cart:1 f v", "GET web:1", "EXISTS web:1", "HGET web:cart:1 f")
+    for number in range(30):
+        server.advance(100)
+        client.ask("SET", f"batch:{number}", "x" * 6000)
+    client.pipeline("SET web:2 v PX 50")
+    server.advance(2000)
+    client.pipeline("GET web:1", "TTL web:1", "GET web:2", "GET web:cart:2", "GET alice@example")
+    assert counted(server, "hits") == {"web:": 2, "web:cart:": 1}
+    assert counted(server, "misses") == {
+        "web: evicted": 2,
+        "web: expired": 1,
+        "web:cart: never_stored": 1,
+        "(other) never_stored": 1,
+    }
+    assert counted(server, "evicted_keys") == {"web:": 1, "web:cart:": 1, "batch:": 30 - client.ask("DBSIZE")}
+    assert scraped(server)["batch:"] == usage(client, "batch:*")
+    client.ask("CONFIG", "RESETSTAT")
+    assert counted(server, "hits") == {}
+
+
+def test_a_busy_server_estimates_the_shares_and_keeps_the_totals_exact() -> None:
+    server = Harness("--key-prefixes", "a: b:")
+    client = server.connect()
+    client.ask("MSET", "a:1", 1, "b:1", 1)
+    for _ in range(30):
+        client.ask("MGET", *["a:1", "a:1", "a:1", "b:1", "b:2"] * 500)
+        server.advance(100)
+    hits = counted(server, "hits")
+    assert sum(hits.values()) == 60_000 and hits["a:"] == pytest.approx(45_000, rel=0.05)
+    assert counted(server, "misses") == {"b: unknown": 15_000}
+
+
+@pytest.mark.parametrize("prefixes", ["web:*", 'a"b', "x" * 65, " ".join(map(str, range(33)))])
+def test_invalid_prefixes_are_refused(prefixes: str) -> None:
+    assert b"key prefix" in Harness().connect().ask("CONFIG", "SET", "key-prefixes", prefixes).text

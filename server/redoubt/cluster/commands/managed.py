@@ -150,6 +150,25 @@ def _value(value: str | int) -> Reply:
 
 
 @command(
+    "REDOUBT SLOT-LOAD",
+    "",
+    group=CLUSTER,
+    flags=ADMIN | LOADING | STALE,
+    since="8.8.0",
+    complexity="O(N) where N is the total number of slots",
+    summary="Return the recently used slots of this shard, each followed by its commands per minute.",
+    tips=("nondeterministic_output",),
+)
+def slot_load(ctx: Session, argv: list[bytes]) -> Reply:
+    found: list[Reply] = []
+    for slot in cluster_of(ctx).shard_slots():
+        commands = ctx.state.maintenance.slot_load.commands_per_minute(slot, ctx.state.now_ms)
+        if commands:
+            found += [slot, commands]
+    return found
+
+
+@command(
     "REDOUBT NOWAIT",
     "",
     group=CLUSTER,

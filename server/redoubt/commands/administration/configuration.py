@@ -179,5 +179,6 @@ def config_resetstat(ctx: Session, argv: list[bytes]) -> Reply:
     for account in current_accounts(ctx.state):
         account.reset_counters()
     ctx.state.dispatcher.reset_meter()
+    ctx.state.maintenance.reset_prefixes()
     ctx.state.limits.compression.stats.reset()
     return OK

@@ -10,13 +10,17 @@ from __future__ import annotations
 
 import gc
 import sys
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
+from redoubt.access.check import permitting_selectors
+from redoubt.access.selector import READ
 from redoubt.command_table.declare import ADMIN, NOSCRIPT, READONLY, RO, SERVER, command, container
 from redoubt.command_table.tips import OF_ALL_SHARDS, TO_ALL_SHARDS
 from redoubt.commands.arguments import Arguments
+from redoubt.data.key_slot import key_slot
 from redoubt.data.keyspace.memory import usage_of
 from redoubt.data.storage.sizes import EXPIRY_BYTES
+from redoubt.data.types.value import type_name
 from redoubt.reports.key_prefixes import (
     PREFIX_BYTES_MAX,
     SAMPLES_DEFAULT,
@@ -26,11 +30,16 @@ from redoubt.reports.key_prefixes import (
 )
 from redoubt.reports.memory_doctor import doctor_text
 from redoubt.reports.memory_report import MemoryReport
+from redoubt.reports.memory_sample import SampleStep
 from redoubt.resp.replies import OK, CommandError, Double, MapReply, Reply, Verbatim
 
 if TYPE_CHECKING:
+    from redoubt.data.keyspace.database import Keyspace
     from redoubt.state.server import Session
 
+NUMBER_MAX: Final = (1 << 62) - 1
+# MEMORY SAMPLE shortens longer key names, which keeps its replies small.
+NAME_BYTES_MAX: Final = 256
 
 container("MEMORY", group=SERVER, since="4.0.0", summary="Inspect memory usage.")
 
@@ -158,6 +167,46 @@ def memory_prefixes(ctx: Session, argv: list[bytes]) -> Reply:
         (b"prefixes", rows),
     ]
     return MapReply(pairs)
+
+
+@command(
+    "MEMORY SAMPLE",
+    "cursor [SAMPLES samples:integer] [MINBYTES bytes:integer]",
+    group=SERVER,
+    flags=ADMIN | NOSCRIPT,
+    since="8.8.0",
+    complexity="O(1) for each call, and O(N) for a complete iteration over N keys",
+    summary="Iterate over all databases, and return a weighted sample of the keys that includes the largest.",
+    tips=("nondeterministic_output", "request_policy:special", "response_policy:special"),
+)
+def memory_sample(ctx: Session, argv: list[bytes]) -> Reply:
+    """Return the next cursor, the number of examined keys, and a row for each selected key."""
+    samples, certain_bytes = SAMPLES_DEFAULT, NUMBER_MAX
+    arguments = Arguments(argv, 2)
+    cursor = arguments.integer_between(0, NUMBER_MAX, b"ERR invalid cursor")
+    while arguments.has_more():
+        if arguments.skip_with_value(b"SAMPLES"):
+            samples = _positive(arguments, b"SAMPLES", NUMBER_MAX)
+        elif arguments.skip_with_value(b"MINBYTES"):
+            certain_bytes = _positive(arguments, b"MINBYTES", NUMBER_MAX)
+        else:
+            raise arguments.syntax_error()
+    assert ctx.row is not None
+    selectors = permitting_selectors(ctx.user, ctx.row, argv, ctx.database)
+    if not any(one.may_use_every_key(READ) and one.databases is None for one in selectors):
+        raise CommandError(b"NOPERM MEMORY SAMPLE requires read access to all keys of all databases")
+    step = SampleStep(ctx.state.keyspaces, samples, certain_bytes)
+    cursor = step.run(cursor)
+    rows: list[Reply] = [_sampled_key(keyspace, key, weight) for keyspace, key, weight in step.selected]
+    return [b"%d" % cursor, step.examined, rows]
+
+
+def _sampled_key(keyspace: Keyspace, key: bytes, weight: float) -> Reply:
+    value = keyspace.get(key)
+    assert value is not None
+    size, has_ttl = usage_of(keyspace, key, value), int(keyspace.expire_at(key) != 0)
+    name = key[:NAME_BYTES_MAX]
+    return [name, len(key), keyspace.database, key_slot(key), type_name(value), size, has_ttl, Double(weight)]
 
 
 def _positive(arguments: Arguments, option: bytes, maximum: int) -> int:

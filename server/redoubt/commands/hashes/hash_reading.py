@@ -13,7 +13,7 @@ from redoubt.command_table.declare import ACCESS, FAST, HASH, READONLY, RO, comm
 from redoubt.command_table.tips import ANY_ORDER, NONDETERMINISTIC
 from redoubt.commands.arguments import Arguments
 from redoubt.commands.keys.iteration import parse_cursor, parse_scan_options
-from redoubt.commands.lookup import WRONG_TYPE, read
+from redoubt.commands.lookup import WRONG_TYPE, count_hit, read
 from redoubt.commands.reply_size import (
     REPLY_BYTES_UNCHECKED,
     CheckedReply,
@@ -64,7 +64,7 @@ def readable_hash(ctx: Session, key: bytes) -> Hash | None:
 def hget(ctx: Session, argv: list[bytes]) -> Reply:
     value = fast_paths.field(ctx.db, argv[1], argv[2], ctx.now_ms)
     if value is not None:
-        ctx.state.statistics.keyspace_hits += 1
+        count_hit(ctx, argv[1])
         return value
     found = readable_hash(ctx, argv[1])
     return None if found is None else found.get(argv[2], ctx.now_ms)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from redoubt.clients.keyspace_events import EVENT_GENERIC, EVENT_MISS
+from redoubt.clients.keyspace_events import EVENT_GENERIC
 from redoubt.command_table.declare import (
     ACCESS,
     DELETE,
@@ -27,7 +27,15 @@ from redoubt.command_table.declare import (
 )
 from redoubt.command_table.tips import SUM_OF_SHARDS
 from redoubt.commands.arguments import Arguments
-from redoubt.commands.lookup import NO_SUCH_KEY, database_number, database_of, read, read_no_touch
+from redoubt.commands.lookup import (
+    NO_SUCH_KEY,
+    count_hit,
+    count_miss,
+    database_number,
+    database_of,
+    read,
+    read_no_touch,
+)
 from redoubt.commands.portions import reclaim_gaps
 from redoubt.data.keyspace.field_expiry_index import index_field_expiry
 from redoubt.data.types.value import copy_of, size_of, type_name
@@ -109,10 +117,9 @@ def exists(ctx: Session, argv: list[bytes]) -> Reply:
 def count_lookup(ctx: Session, key: bytes, is_hit: bool) -> bool:
     """Count the hit or miss of a read that needs no value, and return `is_hit`."""
     if is_hit:
-        ctx.state.statistics.keyspace_hits += 1
+        count_hit(ctx, key)
     else:
-        ctx.state.statistics.keyspace_misses += 1
-        ctx.notify(EVENT_MISS, b"keymiss", key)
+        count_miss(ctx, key)
     return is_hit
 
 

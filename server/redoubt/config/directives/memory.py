@@ -8,6 +8,7 @@ from __future__ import annotations
 from typing import Final
 
 from redoubt.config.directives.directive import Directive
+from redoubt.config.key_prefixes import KeyPrefixes
 from redoubt.config.kinds import INT_MAX, UNSIGNED_MAX, Choice, Integer, Memory, MemoryOrPercent, YesNo
 
 ROWS: Final[list[Directive]] = [
@@ -109,6 +110,12 @@ ROWS: Final[list[Directive]] = [
         Integer(0, 604_800),
         "Seconds of traffic from which a cache estimates its hit ratio at other memory sizes. 0 disables the "
         "estimate.",
+    ),
+    Directive(
+        "key-prefixes",
+        KeyPrefixes(),
+        "Up to 32 key prefixes, such as `session: page:`, that get their own metrics for memory, hits, "
+        "misses and evictions. A key counts for its longest prefix.",
     ),
     Directive(
         "lua-memory-limit",

@@ -206,6 +206,8 @@ class Keyspace(KeyTables):
             self.save_key(table, bucket, key)
         bucket.touched_ms = self.clock_ms
         growth = size_of(value)
+        if growth >= LARGE_BYTES:
+            self.note_size(key, growth)
         old = _put(
             bucket.values, key, value, due_ms, self.accesses.change if due_ms is None else self.accesses.write
         )
@@ -290,6 +292,7 @@ class Keyspace(KeyTables):
             bucket = self.bucket_of(self.changing_key)
             assert bucket is not None
             bucket.values[self.changing_key] = value
+        self.note_size(self.changing_key, size)
         growth = size - size_before
         self.value_bytes += growth
         self.changing.content_bytes += growth
@@ -424,6 +427,11 @@ class Keyspace(KeyTables):
     def notify_key_changed(self, key: bytes) -> None:
         for listener in self.listeners:
             listener.key_changed(self.database, key)
+
+    def note_size(self, key: bytes, value_bytes: int) -> None:
+        """Report a key that is too large for a sample to `redoubt.maintenance.large_keys`."""
+        if value_bytes >= LARGE_BYTES and len(key) + value_bytes >= self.tracking.large_bytes:
+            self.tracking.large_writes[self.database, key] = None
 
     def note_slow_change(self) -> None:
         """Report that the current change is slow."""

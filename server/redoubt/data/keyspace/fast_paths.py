@@ -114,7 +114,9 @@ def add_member(db: Keyspace, key: bytes, member: bytes, now_ms: int) -> int:
     if isinstance(found, MemberSet) and found.table is not None:
         size_before = found.size_bytes()
         is_new = found.table.put(member, PRESENT)
-        _record_change(db, bucket, key, found.size_bytes() - size_before, is_new)
+        size = found.size_bytes()
+        db.note_size(key, size)
+        _record_change(db, bucket, key, size - size_before, is_new)
         return int(is_new)
     if not isinstance(found, tuple):
         return NOT_HANDLED
@@ -169,6 +171,7 @@ def _record_object_change(
     size = value.size_bytes()
     if size <= SHORT_MAX:  # The value fits inline again.
         bucket.values[key] = value
+    db.note_size(key, size)
     _record_change(db, bucket, key, size - size_before, True)
 
 

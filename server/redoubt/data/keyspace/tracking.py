@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from redoubt.data.keyspace.prefix_counters import PrefixCounters
 from redoubt.data.native.buckets.entries import Access
 from redoubt.data.native.buckets.miniatures import Miniatures
 from redoubt.data.native.buckets.policy import Policy
@@ -31,6 +32,7 @@ RANKS: Final = {
     "ttl": RANK_TTL,
     "random": RANK_RANDOM,
 }
+NEVER_LARGE: Final = 1 << 60
 
 
 class Tracking:
@@ -50,6 +52,10 @@ class Tracking:
         self.miniatures: Miniatures | None = None
         # The policy has changed, or keys came or went in bulk. The miniatures must start again.
         self.is_disturbed = False
+        # The database and name of each key that has reached `large_bytes` since the last tick.
+        self.large_bytes = NEVER_LARGE
+        self.large_writes: dict[tuple[int, bytes], None] = {}
+        self.prefixes: PrefixCounters | None = None
 
     def select(self, name: str) -> None:
         """Select a value of maxmemory-policy. Each keyspace must then call `track`."""

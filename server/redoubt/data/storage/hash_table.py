@@ -201,6 +201,11 @@ class Table:
         following, examined = _scan_entries(bucket.values, first, min(count, SCAN_POSITIONS), matcher, keys)
         return following or (last + 1) & (SCAN_POSITIONS - 1), examined
 
+    def scan_bucket(self, position: int) -> tuple[Bucket, int]:
+        """Return the whole bucket at a SCAN position, and the next position or 0."""
+        bucket = self._bucket_at(position)
+        return bucket, ((position | (SCAN_POSITIONS - 1) >> bucket.depth) + 1) & (SCAN_POSITIONS - 1)
+
     def _bucket_at(self, position: int) -> Bucket:
         directory = self.directory
         if not isinstance(directory, list):

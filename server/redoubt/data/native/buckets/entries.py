@@ -183,6 +183,12 @@ class Access:
         miniatures = self.miniatures
         return miniatures if miniatures is not None and miniatures.samples(self.identity(key)) else None
 
+    def size(self, key: bytes, value: object) -> int:
+        """Return the size of a key in the miniatures."""
+        assert self.miniatures is not None
+        size = len(key) + self.size_of(value)
+        return size if size < self.miniatures.large_bytes else 0
+
     def touches(self) -> bool:
         return bool(self.effects & TOUCHES) and not self.policy.is_untouched
 
@@ -198,7 +204,7 @@ class Access:
         if self.effects & WRITES or not miniatures.access(
             identity, True, bool(self.effects & READS), touches
         ):
-            miniatures.write(identity, len(key) + self.size_of(values[key]), expiry_of(values, key), touches)
+            miniatures.write(identity, self.size(key, values[key]), expiry_of(values, key), touches)
 
     def missed(self, key: bytes) -> None:
         if self.effects & READS and (miniatures := self.sampling(key)) is not None:
@@ -306,6 +312,8 @@ def put(values: Entries[V], key: bytes, value: V, due_ms: int | None, access: Ac
         set_expiry(values, key, due_ms)
     if access is not None:
         access.found(values, key, old is None)
+        if (miniatures := access.sampling(key)) is not None:
+            miniatures.replaced(access.identity(key))
     return old
 
 
@@ -387,10 +395,15 @@ def adopt_keys(values: Entries[V], access: Access) -> int:
     for key, value in values.items():
         if (miniatures := access.sampling(key)) is not None:
             sampled += 1
-            size, stamp = len(key) + access.size_of(value), stamp_of(values, key)
+            size, stamp = access.size(key, value), stamp_of(values, key)
             use = policy.accessed_ms(stamp), policy.stored_counter(stamp)
             miniatures.adopt(access.identity(key), size, expiry_of(values, key), *use)
     return sampled
+
+
+def entry_sizes(values: Entries[V], size_of: Callable[[Any], int]) -> list[int]:
+    """Return the length of each key plus the size of its value, in the order of `key_at`."""
+    return [len(key) + size_of(value) for key, value in values.items()]
 
 
 def used_since(values: Entries[V], policy: Policy, since_ms: int) -> list[tuple[bytes, int, int]]:

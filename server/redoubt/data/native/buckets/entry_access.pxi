@@ -54,13 +54,18 @@ cdef class Access:
         return 0
 
     cdef int64_t size(self, const uint8_t *entry) except -1:
-        cdef int64_t size = len(decode_key(entry)) if entry[0] & LONG_KEY else entry[1]
-        if (entry[0] & KIND_MASK) != REFERENCE:
-            return size + entry[2]
-        value = _decode_value(entry)
-        if PyBytes_CheckExact(value):
-            return size + _string_bytes(value)
-        return size + <int64_t>self.size_of(value)
+        cdef int64_t size = _entry_bytes(entry, self.size_of)
+        return size if size < self.miniatures.large_bytes else 0
+
+
+cdef inline int64_t _entry_bytes(const uint8_t *entry, object size_of) except -1:
+    cdef int64_t size = len(decode_key(entry)) if entry[0] & LONG_KEY else entry[1]
+    if (entry[0] & KIND_MASK) != REFERENCE:
+        return size + entry[2]
+    value = _decode_value(entry)
+    if PyBytes_CheckExact(value):
+        return size + _string_bytes(value)
+    return size + <int64_t>size_of(value)
 
 
 cdef inline uint8_t *_stamp_address(const uint8_t *entry) noexcept nogil:
@@ -108,6 +113,14 @@ def adopt_keys(Entries values not None, Access access not None):
                 stored_counter_of(_stamp(entry)),
             )
     return sampled
+
+
+def entry_sizes(Entries values not None, size_of):
+    cdef uint32_t position
+    cdef list sizes = []
+    for position in range(values.count):
+        sizes.append(_entry_bytes(values.entry_at(position), size_of))
+    return sizes
 
 
 def used_since(Entries values not None, Policy policy not None, int64_t since_ms):

@@ -109,6 +109,7 @@ def put(Entries values not None, bytes key not None, value, due_ms, Access acces
         values.add(key, &encoded, due, stamp)
         if access is not None and access.samples(hashed):
             access.written(values.entry_at(values.count - 1), hashed, False)
+            access.miniatures.replaced(access.identity(hashed))
         return None
     entry = values.entry_at(position)
     if access is not None and not entry[0] & HAS_STAMP and access.has_stamps() and access.touches():
@@ -129,6 +130,8 @@ def put(Entries values not None, bytes key not None, value, due_ms, Access acces
         memcpy(values.entry_at(position) + ENTRY_HEADER_BYTES, &due, sizeof(due))
     if access is not None:
         access.found(values, position, hashed)
+        if access.samples(hashed):
+            access.miniatures.replaced(access.identity(hashed))
     if gains_expiry:
         values.move_last(position)
     return old

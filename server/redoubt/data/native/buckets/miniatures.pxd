@@ -8,7 +8,7 @@ from redoubt.data.native.buckets.policy cimport Policy
 
 cdef enum:
     CACHES = 8
-    # With the tables below, the object takes 860 KiB.
+    # With the tables below, the object takes 904 KiB.
     CAPACITY = 11264
     WORDS = 176  # CAPACITY / 64
     CHAINS = 16384
@@ -51,6 +51,8 @@ cdef struct Cache:
 cdef class Miniatures:
     cdef uint32_t threshold
     cdef readonly int count
+    cdef public int64_t large_bytes
+    cdef readonly int last_cause
     cdef Policy policy
     cdef int64_t origin_ms
     cdef int records_max
@@ -64,12 +66,14 @@ cdef class Miniatures:
     # Apart from the records, so that the search for an LRU victim stays in the CPU's cache.
     cdef uint32_t accessed[CAPACITY]
     cdef Record records[CAPACITY]
+    cdef uint32_t read_sizes[CAPACITY]
 
     cpdef bint access(self, uint64_t identity, bint is_hit, bint reads, bint touches) noexcept
     cpdef void write(self, uint64_t identity, int64_t size, int64_t due_ms, bint touches) noexcept
     cpdef void adopt(
         self, uint64_t identity, int64_t size, int64_t due_ms, int64_t accessed_ms, int counter
     ) noexcept
+    cpdef void replaced(self, uint64_t identity) noexcept
     cpdef void delete(self, uint64_t identity) noexcept
 
 

@@ -45,12 +45,17 @@ _NEVER_STORED: Final = CACHES + 2
 
 
 class _Record:
-    __slots__ = ("accessed", "counters", "due", "dues", "held", "identity", "size", "slot", "spared", "ttl")
+    __slots__ = (
+        "accessed", "counters", "due", "dues", "held", "identity", "read_size", "size", "slot", "spared",
+        "ttl",
+    )  # fmt: skip
 
     def __init__(self, identity: int, slot: int) -> None:
         self.identity = identity
         self.slot = slot
         self.size = self.accessed = 0
+        # The size at the first hit since a client stored the whole value, or 0.
+        self.read_size = 0
         # The server's expiry time or 0, and the TTL that led to that time.
         self.due = self.ttl = 0
         # A bit for each miniature that holds the key, and for each that hit when the server last missed.
@@ -64,6 +69,10 @@ class Miniatures:
 
     def __init__(self, policy: Policy, rate: float, records_max: int) -> None:
         self.count = 0
+        # A key of this size takes no memory here. See `redoubt.maintenance.large_keys`.
+        self.large_bytes = 1 << 62
+        # The cause of the server's latest miss on a sampled key: 0 evicted, 1 expired, 2 never stored.
+        self.last_cause = 0
         self._policy = policy
         self._threshold = max(1, int(rate * _SAMPLE_RANGE))
         self._origin_ms = max(policy.now_ms - _PAST_MS, 0)
@@ -109,6 +118,24 @@ class Miniatures:
         misses, self._misses = self._misses, [0.0] * (CACHES + 3)
         return misses
 
+    def held_bytes(self) -> list[float]:
+        """Return the full-scale memory of each miniature. Only keys that cannot be evicted exceed a limit."""
+        for cache in range(CACHES):
+            self._evict(cache)
+        return [(self._bytes[at] + self._keys[at] * self._overhead) / self.rate() for at in range(CACHES)]
+
+    def grown_share(self) -> float:
+        """Return the fraction of the bytes that clients have added to values after reading those values."""
+        records = self._records.values()
+        grown = sum(one.size - one.read_size for one in records if 0 < one.read_size < one.size)
+        return grown / max(sum(one.size for one in records), 1)
+
+    def replaced(self, identity: int) -> None:
+        """Record that a client has stored a whole value, so that its new size does not count as growth."""
+        record = self._records.get(identity)
+        if record is not None:
+            record.read_size = 0
+
     def access(self, identity: int, is_hit: bool, reads: bool, touches: bool) -> bool:
         """Replay a lookup. Return False if no miniature has the key. After a hit, the caller then writes."""
         record = self._records.get(identity)
@@ -124,6 +151,7 @@ class Miniatures:
         if reads:
             record.spared = 0 if is_hit else record.held
             if is_hit:
+                record.read_size = record.read_size or record.size
                 due = min(self._step(self._policy.now_ms) + record.ttl, _UINT32_MAX) if record.due else 0
                 self._fill(record, due, COUNTER_INITIAL)
         return True
@@ -193,6 +221,7 @@ class Miniatures:
             found = self._fingerprints.get(index, 0)
             cause = _EVICTED + (found & 1) if found & ~1 == fingerprint else _NEVER_STORED
         self._misses[cause] += weight
+        self.last_cause = cause - _EVICTED
 
     def _is_expired(self, record: _Record) -> bool:
         # The policy's clock trails that of commands by up to a tick.

@@ -46,6 +46,7 @@ cdef class Miniatures:
         self.threshold = max(1, <uint32_t>(rate * <double>SAMPLE_RANGE))
         self.origin_ms = max(policy.now_ms - PAST_MS, 0)
         self.records_max = records_max
+        self.large_bytes = 1LL << 62
         self.free = 1
         for slot in range(records_max - 1):
             self.records[slot * SCATTER % records_max].next = (slot + 1) * SCATTER % records_max + 1
@@ -72,6 +73,29 @@ cdef class Miniatures:
         memset(self.misses, 0, sizeof(self.misses))
         return misses
 
+    def held_bytes(self):
+        cdef int cache
+        cdef list held = []
+        for cache in range(CACHES):
+            _evict(self, cache)
+            held.append((self.caches[cache].size + self.caches[cache].keys * self.overhead) / self.rate())
+        return held
+
+    def grown_share(self):
+        cdef int64_t grown = 0, total = 0
+        cdef int slot
+        for slot in range(self.records_max):
+            if self.records[slot].held:
+                total += self.records[slot].size
+                if 0 < self.read_sizes[slot] < self.records[slot].size:
+                    grown += self.records[slot].size - self.read_sizes[slot]
+        return grown / <double>max(total, 1)
+
+    cpdef void replaced(self, uint64_t identity) noexcept:
+        cdef Record *record = _find(self, identity)
+        if record != NULL:
+            self.read_sizes[record - self.records] = 0
+
     cpdef bint access(self, uint64_t identity, bint is_hit, bint reads, bint touches) noexcept:
         cdef Record *record = _find(self, identity)
         cdef int64_t due = 0
@@ -86,6 +110,8 @@ cdef class Miniatures:
             _touch(self, record)
         if reads:
             record.spared = 0 if is_hit else record.held
+            if is_hit and not self.read_sizes[record - self.records]:
+                self.read_sizes[record - self.records] = record.size
             if is_hit and record.held != ALL:
                 if record.due:
                     due = min(_step(self, self.policy.now_ms) + record.ttl, <int64_t>UINT32_MAX)
@@ -122,6 +148,7 @@ cdef class Miniatures:
         record.next = chain[0]
         chain[0] = record - self.records + 1
         self.count += 1
+        self.read_sizes[record - self.records] = 0
         self.accessed[record - self.records] = _step(self, accessed_ms)
         _update(self, record, size, due_ms, counter)
 
@@ -199,6 +226,7 @@ cdef void _count(Miniatures self, uint64_t identity, Record *record, bint is_hit
         found = _fingerprint_at(self, identity)[0]
         cause = EVICTED + (found & 1) if found & ~1 == _fingerprint(identity) else NEVER_STORED
     self.misses[cause] += weight
+    self.last_cause = cause - EVICTED
 
 
 cdef inline void _touch(Miniatures self, Record *record) noexcept:

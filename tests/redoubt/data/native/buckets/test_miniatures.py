@@ -34,6 +34,9 @@ def random_history(module, seed: int, rank: int, is_volatile: bool) -> list[obje
             seen.append(caches.access(identity, *(random.random() < 0.7 for _ in range(3))))
         elif step < 0.9:
             caches.write(identity, size, due_ms, step < 0.7)
+        elif step < 0.92:
+            caches.replaced(identity)
+            seen.append((caches.held_bytes(), caches.grown_share()))
         elif step < 0.95:
             caches.adopt(identity, size, due_ms, policy.now_ms - 90_000, 9)
         elif step < 0.998:
@@ -41,7 +44,7 @@ def random_history(module, seed: int, rank: int, is_volatile: bool) -> list[obje
         else:
             caches.flush(1)
             caches.lower_rate(0.6)
-        seen.append((caches.take_misses(), caches.count, caches.rate()))
+        seen.append((caches.take_misses(), caches.count, caches.rate(), caches.last_cause))
     return seen
 
 
