@@ -26,4 +26,4 @@ spec:
       max: 12
     commandsPerSecond: 50000  # Add shards if one master exceeds this rate.
     evictionsPerSecond: 100  # Grow if one member exceeds this rate.
-    scaleDownDelay: 30m
+    scaleDownDelay: 7d  # Keep the size that the busiest day of the week needs.

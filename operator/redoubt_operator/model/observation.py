@@ -351,12 +351,13 @@ class SlotMigration:
 
 @dataclass(frozen=True, slots=True)
 class SlotStats:
-    """The size and CPU time of one slot (CLUSTER SLOT-STATS)."""
+    """The size and the load of one slot (CLUSTER SLOT-STATS and REDOUBT SLOT-LOAD)."""
 
     slot: int
     keys: int
     memory_bytes: int = 0
     cpu_us: int = 0
+    commands_per_minute: int = 0
 
 
 NOT_QUERIED: Unknown = Unknown("not asked", 0.0)

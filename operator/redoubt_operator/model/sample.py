@@ -13,6 +13,17 @@ NOTABLE_WAIT_SHARE: Final = 0.05
 
 
 @dataclass(frozen=True, slots=True)
+class SlotShare:
+    """A slot and its fraction of a master's data or commands."""
+
+    slot: int
+    share: float
+
+
+NO_SLOT: Final = SlotShare(0, 0.0)
+
+
+@dataclass(frozen=True, slots=True)
 class Sample:
     """The newest scrape of a server's metrics, with rates computed from the previous scrapes."""
 
@@ -44,6 +55,8 @@ class Sample:
     throttled_share: float = 0.0  # The share of time in which writes wait for a replica.
     lookups_per_s: float = 0.0
     estimate: HitRatioEstimate | None = None
+    largest_slot: SlotShare = NO_SLOT
+    busiest_slot: SlotShare = NO_SLOT
 
     @property
     def is_at_hard_limit(self) -> bool:

@@ -15,6 +15,7 @@ from redoubt_operator.model.slots import SlotRange, format_slots, parse_slots
 
 PLANS_MOVES: Final = "PlansMoves"
 """The reason of condition Reconciling while a slot placement is being planned."""
+REBALANCE_PENDING: Final = "rebalancePending"  # In `status.autoscaling`: the autoscaler's own request.
 DEFERRED: Final = "Deferred"  # The result of a rebalance that waits for the maintenance window.
 
 

@@ -219,7 +219,21 @@ async def _query_slot_stats(connection: ServerConnection, member: Member) -> See
             if isinstance(part, Unknown):
                 return part
             stats += part
-    return tuple(stats)
+    rates = await _query_slot_load(connection) if stats else {}
+    return tuple(
+        replace(one, commands_per_minute=rates[one.slot]) if one.slot in rates else one for one in stats
+    )
+
+
+async def _query_slot_load(connection: ServerConnection) -> dict[int, int]:
+    """Return the commands per minute by slot. A server of an earlier release refuses the query."""
+    try:
+        reply = await _reply(connection, connection.send("REDOUBT", "SLOT-LOAD"), DEADLINE_S)
+    except ConnectionFailed:
+        return {}
+    if not isinstance(reply, list) or not all(isinstance(one, int) and 0 <= one < 2**63 for one in reply):
+        return {}
+    return dict(zip(reply[::2], reply[1::2], strict=False))
 
 
 async def _reply(connection: ServerConnection, future: asyncio.Future[Reply], deadline_s: float) -> Seen[Any]:

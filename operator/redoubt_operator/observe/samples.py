@@ -14,7 +14,8 @@ from operator import lt, sub
 from typing import Final
 
 from redoubt_operator.model.hit_ratio_estimate import FACTORS, HitRatioEstimate
-from redoubt_operator.model.sample import Sample
+from redoubt_operator.model.sample import NO_SLOT, Sample, SlotShare
+from redoubt_operator.model.slots import SLOTS as SLOT_COUNT
 
 # With a scrape every 5 s, rates cover the last minute.
 SCRAPES_KEPT: Final = 13
@@ -62,6 +63,8 @@ ESTIMATE: Final = "redoubt_cache_estimated_hit_ratio"  # Its series are kept apa
 ESTIMATE_LABELS: Final = tuple(f'memory_factor="{factor:g}"' for factor in FACTORS)
 ESTIMATE_READS: Final = "redoubt_cache_estimate_reads_per_second"
 ESTIMATE_SETTLED: Final = "redoubt_cache_estimate_settled"
+LARGEST_SLOT: Final = ("redoubt_cluster_largest_slot", "redoubt_cluster_largest_slot_ratio")
+BUSIEST_SLOT: Final = ("redoubt_cluster_busiest_slot", "redoubt_cluster_busiest_slot_ratio")
 # Derived here. The name of the user with the most connections follows this prefix.
 TOP_USER: Final = "connections of "
 SERIES: Final = (
@@ -69,6 +72,8 @@ SERIES: Final = (
     *(SAVED, LOGGED, REWRITTEN, ERRORS, DEGRADED, BLOCKED, CLIENTS_MAX, REPLICAS, BUSY, WRITES_REFUSED),
     *(HARD_LIMIT, UNRECLAIMABLE, PRESSURE, LIMIT_EVICTED, LIMIT_REFUSED, LIMIT_WAITED, THROTTLED),
     *(USER_CLIENTS, ESTIMATE, ESTIMATE_READS, ESTIMATE_SETTLED, IN_SYNC, SYMPTOM),
+    *LARGEST_SLOT,
+    *BUSIEST_SLOT,
 )
 _COUNTERS: Final = (
     *(EVICTED, EXPIRED, COMMANDS, HITS, MISSES, ERRORS),
@@ -173,6 +178,8 @@ class History:
             throttled_share=rate(THROTTLED),
             lookups_per_s=rate(HITS) + rate(MISSES),
             estimate=_estimate(last),
+            largest_slot=_slot_share(last, LARGEST_SLOT),
+            busiest_slot=_slot_share(last, BUSIEST_SLOT),
         )
 
     def newest(self, name: str) -> float | None:
@@ -186,3 +193,8 @@ def _estimate(values: dict[str, float]) -> HitRatioEstimate | None:
     if not (0 < reads_per_s < inf and all(0 <= ratio <= 1 for ratio in ratios)):
         return None
     return HitRatioEstimate(ratios, reads_per_s, is_settled=bool(values.get(ESTIMATE_SETTLED)))
+
+
+def _slot_share(values: dict[str, float], names: tuple[str, str]) -> SlotShare:
+    slot, share = (values.get(name, 0.0) for name in names)
+    return SlotShare(int(slot), share) if 0 <= slot < SLOT_COUNT and 0 < share <= 1 else NO_SLOT

@@ -106,10 +106,10 @@ class Autoscaling:
         ),
     )
     calm_for: str = field(
-        default="10m",
+        default="24h",
         metadata=about(
-            "Stabilization window: how long a smaller size must have been sufficient before the operator "
-            "scales down by one step.",
+            "Stabilization window: the operator scales down only to the largest size that the load has "
+            "needed during this period.",
             renamed="scaleDownDelay",
             duration=True,
         ),

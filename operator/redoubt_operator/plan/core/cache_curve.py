@@ -49,12 +49,20 @@ def master_samples(view: ClusterView) -> list[Sample] | None:
     return samples if len(samples) == len(view.shards) else None
 
 
+def replica_lookups_per_s(view: ClusterView) -> float:
+    """Return the lookups that no master sees."""
+    found = [one.sample for shard in view.shards for one in shard.servers if one is not shard.master]
+    return sum(one.lookups_per_s for one in found if not isinstance(one, Unknown))
+
+
 def cache_curve(view: ClusterView) -> CacheCurve | None:
-    """Return the curve, or None if a master that serves notable traffic has no estimate."""
+    """Return the curve, or None if replicas or masters without an estimate serve notable traffic."""
     samples = master_samples(view) or []
     masters = tuple(
         (one.estimate, one.maxmemory_bytes) for one in samples if one.estimate and one.maxmemory_bytes
     )
     covered = sum(estimate.reads_per_s for estimate, _ in masters)
-    uncovered = sum(one.lookups_per_s for one in samples if one.estimate is None)
+    uncovered = sum(one.lookups_per_s for one in samples if one.estimate is None) + replica_lookups_per_s(
+        view
+    )
     return CacheCurve(masters) if covered and uncovered <= UNCOVERED_SHARE_MAX * covered else None

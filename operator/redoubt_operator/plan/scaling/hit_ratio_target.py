@@ -8,8 +8,9 @@ target for another reason, such as a scan, keeps its size. `autoscaling.py` deci
 from dataclasses import dataclass
 from typing import Final
 
+from redoubt_operator.model.hit_ratio_estimate import FACTORS
 from redoubt_operator.plan.core.cache_curve import CacheCurve
-from redoubt_operator.plan.scaling.size import Size, larger_sizes, smaller_sizes
+from redoubt_operator.plan.scaling.size import Size, larger_sizes
 from redoubt_operator.resource.autoscaling import Autoscaling
 from redoubt_operator.resource.maxmemory import maxmemory_for
 from redoubt_operator.resource.spec import ClusterSpec, EvictionPolicy
@@ -43,12 +44,22 @@ class HitRatioTarget:
         wanted = next(one for one, ratio in ratios.items() if ratio >= goal)
         return wanted, self._reason(wanted)
 
-    def smaller(self, shards_min: int) -> tuple[Size, str]:
-        """Return the smallest size that safely keeps the target and the reason, or else the current size."""
-        for one in smaller_sizes(self.scaling, self.size, shards_min):
-            if self.curve.at_least(self._maxmemory(one)) >= self.ratio + self._error:
-                return one, self._reason(one)
-        return self.size, ""
+    def sufficient_factor(self) -> float:
+        """Return the smallest multiple of maxmemory that safely keeps the target, or else 1."""
+        safe, maxmemory = self.ratio + self._error, self._maxmemory(self.size)
+        return next((one for one in FACTORS if one < 1 and self.curve.at_least(one * maxmemory) >= safe), 1.0)
+
+    def gain(self, size: Size) -> float:
+        """Return the hit ratio that another size would add."""
+        return self.curve.at(self._maxmemory(size)) - self.curve.at(self._maxmemory(self.size))
+
+    def would_gain(self, size: Size) -> bool:
+        """Return whether the gain of another size exceeds the error of the estimate."""
+        return self.gain(size) >= self._error
+
+    @property
+    def is_reached(self) -> bool:
+        return self.curve.at(self._maxmemory(self.size)) >= self.ratio
 
     @property
     def _error(self) -> float:

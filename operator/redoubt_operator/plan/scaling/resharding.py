@@ -23,6 +23,7 @@ from redoubt_operator.model.names import ANNOTATION_REBALANCE
 from redoubt_operator.model.observation import SlotMigration, SlotStats, Unknown
 from redoubt_operator.model.slot_migrations import (
     DEFERRED,
+    REBALANCE_PENDING,
     MigrationJournal,
     MigrationState,
     PlannedMigration,
@@ -37,6 +38,7 @@ from redoubt_operator.plan.core.slot_ownership import covers, intersection, over
 from redoubt_operator.plan.core.view import ClusterView, Server, Shard
 from redoubt_operator.plan.members.member_count import is_outdated
 from redoubt_operator.plan.scaling.headroom import headroom_shortfall
+from redoubt_operator.plan.scaling.hot_slots import spread_hot_slots
 from redoubt_operator.plan.scaling.open_slots import open_slots
 from redoubt_operator.plan.scaling.slot_placement import moves_of, place_slots, slot_weights
 from redoubt_operator.plan.sites.group import is_standby, why_standbys_lack
@@ -64,7 +66,7 @@ def reshard(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: float) ->
         draft.journal = _start_moves(spec, view, journal, draft, now_s)
     elif journal.moves:
         draft.journal = _finish(view, journal, draft, now_s)
-    elif _needs_placement(view) or (_is_requested(view, journal) and not view.is_window_closed):
+    elif _needs_placement(view) or _is_rebalance_due(view, journal):
         draft.journal = _plan_moves(spec, view, journal, draft, now_s)
     elif _is_requested(view, journal):
         draft.journal = _defer_rebalance(view, journal, draft, now_s)
@@ -295,6 +297,12 @@ def _needs_placement(view: ClusterView) -> bool:
     return any(shard.is_empty != shard.is_leaving for shard in view.shards)
 
 
+def _is_rebalance_due(view: ClusterView, journal: MigrationJournal) -> bool:
+    """The autoscaler's rebalance replaces a scale-up, and so does not wait for the maintenance window."""
+    is_automatic = bool((view.seen.status.get("autoscaling") or {}).get(REBALANCE_PENDING))
+    return is_automatic or (_is_requested(view, journal) and not view.is_window_closed)
+
+
 def _is_requested(view: ClusterView, journal: MigrationJournal) -> bool:
     request, last = _request(view), journal.rebalance or {}
     return bool(request) and (last.get("request") != request or last.get("result") == DEFERRED)
@@ -330,7 +338,7 @@ def _plan_moves(
     stats = tuple(one for master in masters for one in _slot_stats(master)) if is_known else ()
     owned = {shard.index: shard.slots for shard in view.shards if not shard.is_empty}
     staying = [shard.index for shard in view.shards if not shard.is_leaving]
-    placed = place_slots(owned, staying, slot_weights(stats))
+    placed = spread_hot_slots(place_slots(owned, staying, slot_weights(stats)), stats)
     moves = moves_of(owned, placed)
     request = _request(view)
     is_requested = _is_requested(view, journal) and not _needs_placement(view)
@@ -338,6 +346,8 @@ def _plan_moves(
     if full:
         if is_requested:
             return _record_rebalance(view, journal, request, "Refused", full, draft, now_s)
+        if not _needs_placement(view):
+            return journal  # The autoscaler adds shards instead.
         draft.block(
             Blocker(
                 BlockerReason.NO_HEADROOM,

@@ -11,6 +11,7 @@ from redoubt_operator.resource.autoscaling import Autoscaling
 from redoubt_operator.resource.maxmemory import MIB
 
 STEP_BYTES: Final = 64 * MIB
+GROWS_BY: Final = 1.5
 # No estimate reaches further than this multiple of a memory limit.
 GROWTH_MAX: Final = 4
 STEPS_MAX: Final = 4096  # A spec can ask for exabytes, so very large limits take larger steps.
@@ -32,6 +33,17 @@ def memory_bounds(scaling: Autoscaling) -> tuple[int, int]:
     """Return the lowest and the highest memory limit."""
     assert scaling.memory is not None
     return quantity.bytes_of(scaling.memory.min) or 0, quantity.bytes_of(scaling.memory.max) or 0
+
+
+def within_bounds(scaling: Autoscaling, size: Size) -> Size:
+    """Return the nearest size that the bounds allow."""
+    shards, memory = size.shards, size.memory_bytes
+    if scaling.shards is not None:
+        shards = min(max(shards, scaling.shards.min), scaling.shards.max)
+    if scaling.memory is not None:
+        lowest, highest = memory_bounds(scaling)
+        memory = min(max(memory, lowest), highest)
+    return Size(shards, memory)
 
 
 def larger_sizes(scaling: Autoscaling, size: Size) -> list[Size]:

@@ -9,7 +9,13 @@ from typing import Any, Final
 
 from redoubt_operator.model.hit_ratio_estimate import FACTORS
 from redoubt_operator.model.timestamps import rfc3339, seconds
-from redoubt_operator.plan.core.cache_curve import CacheCurve, cache_curve, master_samples
+from redoubt_operator.plan.core.cache_curve import (
+    UNCOVERED_SHARE_MAX,
+    CacheCurve,
+    cache_curve,
+    master_samples,
+    replica_lookups_per_s,
+)
 from redoubt_operator.plan.core.view import ClusterView
 from redoubt_operator.resource.maxmemory import (
     MAXMEMORY_SMALLEST_BYTES,
@@ -26,8 +32,10 @@ LARGE_CHANGE: Final = 3.0
 SMALL_CHANGE: Final = 1.0
 SMALL_CHANGE_PERIOD_S: Final = 600.0
 NO_ESTIMATE: Final = (
-    "There is no hit ratio estimate yet. The masters need steady reads after a start, a failover or a resize."
+    "There is no hit ratio estimate yet. The masters need steady reads after a start, a failover or a "
+    "resize. INFO cache reports a workload that cannot be estimated."
 )
+REPLICA_READS: Final = "There is no hit ratio estimate, because replicas serve reads that no master sees."
 
 
 def describe_cache(spec: ClusterSpec, view: ClusterView, now_s: float) -> Mapping[str, Any]:
@@ -44,7 +52,9 @@ def describe_cache(spec: ClusterSpec, view: ClusterView, now_s: float) -> Mappin
         return before  # The operator has just started, or a scrape has failed.
     curve = cache_curve(view)
     if curve is None or curve.maxmemory_bytes != maxmemory_for(spec, limit):
-        return {"message": NO_ESTIMATE}
+        on_masters = sum(one.lookups_per_s for one in master_samples(view) or ())
+        has_replica_reads = replica_lookups_per_s(view) > UNCOVERED_SHARE_MAX * on_masters
+        return {"message": REPLICA_READS if has_replica_reads else NO_ESTIMATE}
     points = _percentages(spec, curve, limit)
     if _is_still_valid(before, points, now_s):
         return before

@@ -10,13 +10,8 @@ import yaml
 from redoubt_operator.model import names
 from redoubt_operator.resource.backup import BackupSpec, ScheduleSpec
 from redoubt_operator.resource.codegen.crd import Schema, crd_metadata, object_schema
-from redoubt_operator.resource.codegen.status_schema import (
-    condition_schema,
-    journal_schema,
-    number,
-    status_of,
-    text,
-)
+from redoubt_operator.resource.codegen.scalar_schemas import number, text
+from redoubt_operator.resource.codegen.status_schema import condition_schema, journal_schema, status_of
 from redoubt_operator.resource.stores import store_rules
 
 BACKUP_NAME_MAX: Final = 56  # <name>-backup must fit a label of 63 characters.

@@ -5,6 +5,8 @@ The schema must list every field that plan/status/ writes, because the API serve
 
 from typing import Any
 
+from redoubt_operator.resource.codegen.scalar_schemas import number, text
+from redoubt_operator.resource.codegen.autoscaling_schema import autoscaling_schema
 from redoubt_operator.resource.codegen.member_moves_schema import member_moves_schema
 from redoubt_operator.resource.codegen.sites_schema import sites_status_schema
 
@@ -53,7 +55,7 @@ def status_schema() -> Schema:
             "identity": _identity_schema(),
             "openSlots": _open_slots_schema(),
             "lastRebalance": _last_rebalance_schema(),
-            "autoscaling": _autoscaling_schema(),
+            "autoscaling": autoscaling_schema(),
             "cache": _cache_schema(),
             "sites": sites_status_schema(),
             "tieBreaker": _tie_breaker_schema(),
@@ -397,24 +399,6 @@ def _cache_schema() -> Schema:
     }
 
 
-def _autoscaling_schema() -> Schema:
-    return {
-        "type": "object",
-        "description": "State of the autoscaler.",
-        "properties": {
-            "shards": number("Shard count in effect."),
-            "memory": text("Memory limit in effect for each member."),
-            "message": text("Reason for the last scaling step, or the recommendation in mode `Recommend`."),
-            "changedAt": text("Time of the last scaling step."),
-            "calmSince": text("Start of the current `scaleDownDelay` window."),
-            "askedFor": text(
-                "Size that the spec requests. When the requested size changes, autoscaling restarts "
-                "from the new size."
-            ),
-        },
-    }
-
-
 def _blockers_schema() -> Schema:
     return {
         "type": "array",
@@ -579,11 +563,4 @@ def _shard_schema() -> Schema:
     }
 
 
-def text(description: str) -> Schema:
-    """Return the schema of a string field."""
-    return {"type": "string", "description": description}
 
-
-def number(description: str) -> Schema:
-    """Return the schema of an integer field."""
-    return {"type": "integer", "description": description}

@@ -78,7 +78,7 @@ def test_an_hour_of_a_filling_writer_never_fills_a_member_and_does_not_flap() ->
     highest = live(world, 3600, lambda second: min(1500.0, 100 + second / 2))
     assert highest < 1.0
     grown = changes(world)
-    assert 3 <= len(grown) <= 6 and not any("would use" in one for one in grown), grown
+    assert 3 <= len(grown) <= 6 and not any("at most" in one for one in grown), grown
     live(world, 3600, 1500)
     assert changes(world) == grown, "the same load asks for no other size"
 
@@ -92,7 +92,7 @@ def test_scale_down_waits_for_its_delay_and_keeps_headroom() -> None:
     highest = max(highest, live(world, 3600, 100))
     assert size(world) == (2, "256Mi")
     assert highest <= 0.7
-    assert all("would use" in one for one in changes(world)[len(large) :])
+    assert all("at most" in one for one in changes(world)[len(large) :])
 
 
 def test_shards_alone_go_by_the_memory_of_the_spec() -> None:
@@ -100,7 +100,8 @@ def test_shards_alone_go_by_the_memory_of_the_spec() -> None:
     world = running({"shards": 3, **limits, "autoscaling": {"shards": {"min": 1, "max": 6}, "calmFor": "1m"}})
     live(world, 1800, 300)
     [change] = changes(world)
-    assert change.startswith("Scaling from 3 shards of 512Mi to 2 shards of 512Mi. 2 shards would use 43%")
+    assert change.startswith("Scaling from 3 shards of 512Mi to 2 shards of 512Mi. Since ")
+    assert change.endswith("the load has needed at most 48% of maxmemory.")
     assert world.status["autoscaling"]["shards"] == 2
 
 
@@ -125,8 +126,13 @@ def test_too_many_commands_or_evictions_ask_for_more_too() -> None:
     evicting = running({**cache, "autoscaling": {**MEMORY, "evictionsPerSecond": 50}})
     live(evicting, 60, 270, evicted=100)
     assert size(evicting) == (2, "384Mi")
-    live(evicting, 60, 270, evicted=100)
-    assert size(evicting) == (2, "576Mi"), "it went on for a minute"
+    live(evicting, 200, 270, evicted=70)
+    assert size(evicting) == (2, "576Mi"), "the first step helped, but not enough"
+    live(evicting, 600, 270, evicted=70)
+    assert size(evicting) == (2, "576Mi")
+    assert "did not lower the eviction rate" in evicting.status["autoscaling"]["warning"]
+    live(evicting, 60, 270, evicted=200)
+    assert size(evicting) == (2, "896Mi"), "this is another workload"
 
 
 def test_a_manual_shard_count_applies_within_the_bounds() -> None:
