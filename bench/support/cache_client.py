@@ -85,7 +85,7 @@ class CacheClient:
         memory = self.member.client.info("memory")
         return int(memory["used_memory"]) - int(memory["mem_not_counted_for_evict"])
 
-    def configure(self, name: str, value: int) -> None:
+    def configure(self, name: str, value: int | str) -> None:
         self.member.client.must("CONFIG", "SET", name, value)
 
     def _ask(self, keys: list[Key], commands: list[bytes]) -> list[bytes]:

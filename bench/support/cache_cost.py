@@ -1,6 +1,6 @@
-"""The CPU time of a cache with and without the hit ratio estimate, in pairs of short measurements.
+"""The CPU time of a cache with and without one of its measurements, in pairs of short measurements.
 
-Two processes of the same program can differ by a few percent. The estimate therefore runs in one server for
+Two processes of the same program can differ by a few percent. The feature therefore runs in one server for
 the first half, and in the other server for the second half. Pipelines make its share as large as it can be.
 """
 
@@ -46,6 +46,19 @@ WORKLOADS: Final = (
     Workload("SET", "allkeys-lfu", "shard", 500_000, 100),
     Workload("SET", "allkeys-lru", "shard", 30_000, 10_000),
 )
+# A directive, with the values that enable and disable a feature.
+ESTIMATE: Final = ("hit-ratio-window", "300", "0")
+# The worst case: the longest list, and keys that match none of its prefixes.
+PREFIXES: Final = ("key-prefixes", " ".join(f"team{number}:" for number in range(32)), "")
+PREFIX_COST_MAX: Final = 0.02
+
+
+def prefix_cost_table(program: str, rounds: int) -> tuple[list[str], bool]:
+    """Measure hits and evictions with declared prefixes. Also return whether the cost meets the goal."""
+    workloads = (WORKLOADS[0], Workload("GET", "noeviction", "shard", 100_000, 100), WORKLOADS[4])
+    lines, costs = zip(*(_row(one, program, "", rounds, PREFIXES) for one in workloads), strict=True)
+    head = "| Command | Policy | Layout | CPU time | Cost of 32 prefixes |"
+    return table_of(head, list(lines)), max(costs) < PREFIX_COST_MAX
 
 
 def cost_table(program: str, before: str, rounds: int) -> list[str]:
@@ -53,10 +66,12 @@ def cost_table(program: str, before: str, rounds: int) -> list[str]:
     head = "| Command | Policy | Layout | CPU time | Cost of the estimate |"
     if before:
         head += " Against the earlier build |"
-    return table_of(head, [_row(workload, program, before, rounds) for workload in WORKLOADS])
+    return table_of(head, [_row(workload, program, before, rounds, ESTIMATE)[0] for workload in WORKLOADS])
 
 
-def _row(workload: Workload, program: str, before: str, rounds: int) -> str:
+def _row(
+    workload: Workload, program: str, before: str, rounds: int, feature: tuple[str, str, str]
+) -> tuple[str, float]:
     layout, random = layout_of(workload.layout, workload.keys), Random(1)
     writes = (set_command(layout(number)[1], workload.value_bytes, 0) for number in itertools.count())
     names = (layout(random.randrange(workload.keys))[1] for _ in itertools.count())
@@ -78,8 +93,8 @@ def _row(workload: Workload, program: str, before: str, rounds: int) -> str:
             os.sched_setaffinity(pid, [min(cpus)])
         _round(clients, writes, workload.keys, len(b"+OK\r\n"), random)
         for on, off in ((0, 1), (1, 0)):
-            clients[on].configure("hit-ratio-window", 300)
-            clients[off].configure("hit-ratio-window", 0)
+            clients[on].configure(feature[0], feature[1])
+            clients[off].configure(feature[0], feature[2])
             time.sleep(0.2 + workload.keys / 60_000)  # The estimate first walks over the existing keys.
             results = [_round(clients, commands, count, reply_bytes, random) for _ in range(rounds)]
             costs.append(median(one[on] / one[off] for one in results))
@@ -95,7 +110,7 @@ def _row(workload: Workload, program: str, before: str, rounds: int) -> str:
         cells.append(f"{geometric_mean(changes) - 1:+.0%}")
     line = f"| {title} | `{workload.policy}` | {workload.layout} | {' | '.join(cells)} |"
     print(line, file=sys.stderr, flush=True)
-    return line
+    return line, geometric_mean(costs) - 1
 
 
 def _round(

@@ -53,6 +53,7 @@ HOLD_S: Final = {
     "MemoryHealthy": 60.0,
     "RedoubtEvicting": 60.0,
     "RedoubtEvictionsCostHits": 300.0,
+    "RedoubtMemoryFillingUp": 900.0,
     "RedoubtMemoryLimitReached": 60.0,
     "RedoubtWritesThrottled": 60.0,
     "RedoubtPodsNotScraped": 300.0,

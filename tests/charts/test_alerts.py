@@ -47,6 +47,7 @@ FAILED = f'redoubt_operator_backup_failed{{{CLUSTER},schedule="nightly"}}'
 OVERDUE = f'redoubt_operator_backup_overdue_seconds{{{CLUSTER},schedule="nightly"}}'
 BLOCKED = f'redoubt_operator_shard_durability{{{SHARD},state="Blocked"}}'
 DEGRADED = BLOCKED.replace("Blocked", "Degraded")
+FILLED = f'redoubt_pod_unevictable_memory_share{{{SHARD},pod="cache-1-1",role="master"}}'
 NEAR_LIMIT = {
     f"redoubt_pod_memory_unreclaimable_bytes{{{POD}}}": "940x9",
     f"redoubt_pod_memory_limit_bytes{{{POD}}}": "1000x9",
@@ -246,6 +247,9 @@ CASES = {
         7,
         True,
     ),
+    "memory will be full in five hours": Case("RedoubtMemoryFillingUp", {FILLED: "0.5+0.0014x60"}, 55, True),
+    "memory will be full in days": Case("RedoubtMemoryFillingUp", {FILLED: "0.7+0.0001x60"}, 55, False),
+    "a bulk load has ended": Case("RedoubtMemoryFillingUp", {FILLED: "0.2x30 0.7x30"}, 55, False),
     "a full cache evicts": Case(
         "RedoubtMemoryNearlyFull",
         {f"redoubt_pod_memory_share{{{POD}}}": "0.99x9", f"redoubt_pod_evicted_per_second{{{POD}}}": "3x9"},

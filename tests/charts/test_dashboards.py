@@ -66,7 +66,8 @@ def of_server(pod: str, *words: str) -> Iterator[Series]:
 
 def of_cache() -> Iterator[Series]:
     """Scrape a cache that has an estimate of its hit ratio."""
-    harness, _ = cache_with_estimate()
+    harness, client = cache_with_estimate()
+    client.ask("CONFIG", "SET", "key-prefixes", "page:")
     return of_member("cache-1-0", harness.node.state)
 
 

@@ -85,10 +85,14 @@ def check_console(deployment: Deployment, application: Application) -> None:
         application.run_until(
             lambda: "192Mi" in "".join(current.all_text_contents()), "the console draws the curve"
         )
+        page.get_by_text("Latency, slow log and memory").click()
+        application.run_until(
+            page.get_by_role("rowheader", name="session:").count, "the console lists prefixes"
+        )
 
 
 def test_a_cache_follows_its_target(deployment: Deployment) -> None:
-    policy, estimate, causes, recommend, apply = commands_by_section("size-a-cache.md").values()
+    policy, estimate, causes, prefixes, recommend, apply = commands_by_section("size-a-cache.md").values()
     create(
         deployment,
         shards=1,
@@ -114,9 +118,10 @@ def test_a_cache_follows_its_target(deployment: Deployment) -> None:
         lambda: application.info.get("hit_ratio_at_200_percent", 0) > 0.9, "the cache is warm"
     )
     with ThreadPoolExecutor(1) as pool:  # Without traffic, the short window would lose its estimate.
-        commands = pool.submit(run_as_printed, deployment, estimate + causes + recommend)
+        commands = pool.submit(run_as_printed, deployment, estimate + causes + prefixes + recommend)
         application.run_until(commands.done, "the commands have run")
     assert re.search(r"Cache: +The hit ratio is \d+%\. It would be \d+% with 256Mi", commands.result())
+    assert re.search(r"keys use \S+ on 1 of 1 shards", commands.result())
     assert re.search(r"misses_evicted:[1-9]", commands.result())
     application.run_until(
         lambda: "192Mi" in deployment.status("autoscaling").get("message", ""), "there is advice"

@@ -68,6 +68,18 @@ def test_client_reaches_every_slot(shared: Deployment) -> None:
     assert [call("SET", key, "a value") for key in ("b", "a")] == ["OK"] * 2
 
 
+def test_the_memory_report_covers_every_shard(shared: Deployment) -> None:
+    with shared.cluster_client() as client:
+        client.set("{b}:large", "x" * 90_000)
+        client.set("{a}:large", "x" * 80_000)
+    command = [*PLUGIN, "memory", shared.name, "--top", "2", "-o", "json"]
+    report = json.loads(subprocess.check_output(command, env=shared.platform.environment))
+    assert [(one["key"], one["shard"]) for one in report["largestKeys"]] == [
+        ("{b}:large", 0),
+        ("{a}:large", 1),
+    ]
+
+
 def test_status_shows_as_many_users_and_backups_as_rbac_allows(shared: Deployment, tmp_path: Path) -> None:
     kubectl = shared.platform.kubectl
 

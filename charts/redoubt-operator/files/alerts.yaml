@@ -212,6 +212,19 @@
   annotations:
     summary: A scheduled backup of {{ $labels.namespace }}/{{ $labels.cluster }} is overdue
     description: Schedule {{ $labels.schedule }} was due {{ $value | humanizeDuration }} ago, and no backup has completed since.
+- alert: RedoubtMemoryFillingUp
+  # The short range ends the forecast after a single bulk load. A standby site follows its primary site.
+  expr: >-
+    redoubt_pod_unevictable_memory_share{role="master"} > 0.4
+    and predict_linear(redoubt_pod_unevictable_memory_share[1h], 6 * 3600) > 1
+    and predict_linear(redoubt_pod_unevictable_memory_share[15m], 12 * 3600) > 1
+    unless on (namespace, cluster) redoubt_operator_site_role{role="Standby"}
+  for: 20m
+  labels:
+    severity: warning
+  annotations:
+    summary: '{{ $labels.namespace }}/{{ $labels.pod }} will reach maxmemory within 6 hours'
+    description: The server cannot evict the growing data, so writes will fail. Run kubectl redoubt memory to find the keys.
 - alert: RedoubtMemoryNearlyFull
   # Replicas and standby sites never evict, so they are as full as the master of a full cache.
   expr: >-

@@ -302,8 +302,8 @@ spec:
                     - type: string
                     pattern: ^([0-9]{1,6}[dhms]){1,4}$|^[0-9]{1,9}$
                     x-kubernetes-int-or-string: true
-                    description: 'Stabilization window: how long a smaller size must have been sufficient
-                      before the operator scales down by one step. Defaults to `10m`.'
+                    description: 'Stabilization window: the operator scales down only to the largest size
+                      that the load has needed during this period. Defaults to `24h`.'
                   calmFor:
                     anyOf:
                     - type: integer
@@ -2830,12 +2830,66 @@ spec:
                   message:
                     type: string
                     description: Reason for the last scaling step, or the recommendation in mode `Recommend`.
+                  warning:
+                    type: string
+                    description: Why scaling cannot relieve the current load.
                   changedAt:
                     type: string
                     description: Time of the last scaling step.
                   calmSince:
                     type: string
                     description: Start of the current `scaleDownDelay` window.
+                  peak:
+                    type: object
+                    description: Highest load since `calmSince`.
+                    properties:
+                      memoryPercent:
+                        type: integer
+                        description: Needed percentage of `maxmemory`.
+                      shards:
+                        type: integer
+                        description: Shards needed for the commands.
+                      lookupsPerSecond:
+                        type: integer
+                        description: Approximate lookup rate.
+                      observedAt:
+                        type: string
+                        description: Time of a recent observation.
+                  lastStep:
+                    type: object
+                    description: Prediction and result of the last step.
+                    properties:
+                      trigger:
+                        type: string
+                        description: '`Memory`, `Commands`, `Evictions`, `HitRatio` or `Surplus`.'
+                      fromShards:
+                        type: integer
+                        description: Previous shard count.
+                      fromMemory:
+                        type: string
+                        description: Previous memory limit.
+                      before:
+                        type: number
+                        description: Miss ratio, eviction rate or largest share of one master before the
+                          step.
+                      expected:
+                        type: number
+                        description: Predicted value after the step.
+                      result:
+                        type: string
+                        description: '`Pending`, `Confirmed` or `NoGain`.'
+                  scaleDownAfter:
+                    type: string
+                    description: End of the pause after a scale-down that was reversed.
+                  evictingSince:
+                    type: string
+                    description: Start of evictions that may cause a scale-up.
+                  rebalancedAt:
+                    type: string
+                    description: Time of the last automatic rebalance.
+                  rebalancePending:
+                    type: boolean
+                    description: That rebalance is not planned yet.
                   askedFor:
                     type: string
                     description: Size that the spec requests. When the requested size changes, autoscaling
@@ -3699,8 +3753,8 @@ spec:
                     - type: string
                     pattern: ^([0-9]{1,6}[dhms]){1,4}$|^[0-9]{1,9}$
                     x-kubernetes-int-or-string: true
-                    description: 'Stabilization window: how long a smaller size must have been sufficient
-                      before the operator scales down by one step. Defaults to `10m`.'
+                    description: 'Stabilization window: the operator scales down only to the largest size
+                      that the load has needed during this period. Defaults to `24h`.'
                   calmFor:
                     anyOf:
                     - type: integer
@@ -6227,12 +6281,66 @@ spec:
                   message:
                     type: string
                     description: Reason for the last scaling step, or the recommendation in mode `Recommend`.
+                  warning:
+                    type: string
+                    description: Why scaling cannot relieve the current load.
                   changedAt:
                     type: string
                     description: Time of the last scaling step.
                   calmSince:
                     type: string
                     description: Start of the current `scaleDownDelay` window.
+                  peak:
+                    type: object
+                    description: Highest load since `calmSince`.
+                    properties:
+                      memoryPercent:
+                        type: integer
+                        description: Needed percentage of `maxmemory`.
+                      shards:
+                        type: integer
+                        description: Shards needed for the commands.
+                      lookupsPerSecond:
+                        type: integer
+                        description: Approximate lookup rate.
+                      observedAt:
+                        type: string
+                        description: Time of a recent observation.
+                  lastStep:
+                    type: object
+                    description: Prediction and result of the last step.
+                    properties:
+                      trigger:
+                        type: string
+                        description: '`Memory`, `Commands`, `Evictions`, `HitRatio` or `Surplus`.'
+                      fromShards:
+                        type: integer
+                        description: Previous shard count.
+                      fromMemory:
+                        type: string
+                        description: Previous memory limit.
+                      before:
+                        type: number
+                        description: Miss ratio, eviction rate or largest share of one master before the
+                          step.
+                      expected:
+                        type: number
+                        description: Predicted value after the step.
+                      result:
+                        type: string
+                        description: '`Pending`, `Confirmed` or `NoGain`.'
+                  scaleDownAfter:
+                    type: string
+                    description: End of the pause after a scale-down that was reversed.
+                  evictingSince:
+                    type: string
+                    description: Start of evictions that may cause a scale-up.
+                  rebalancedAt:
+                    type: string
+                    description: Time of the last automatic rebalance.
+                  rebalancePending:
+                    type: boolean
+                    description: That rebalance is not planned yet.
                   askedFor:
                     type: string
                     description: Size that the spec requests. When the requested size changes, autoscaling

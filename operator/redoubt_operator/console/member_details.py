@@ -14,6 +14,7 @@ from typing import Any, Final
 from prometheus_client.parser import text_string_to_metric_families
 
 from redoubt.resp.replies import Reply
+from redoubt_operator.console.prefix_usage import PREFIX_FIELDS, read_prefixes
 from redoubt_operator.model.names import Key
 from redoubt_operator.model.observation import Unknown
 from redoubt_operator.observe.members import slot_stats
@@ -43,6 +44,7 @@ FAMILIES: Final = (
     SEARCH_LATENCY,
     *INDEX_FIELDS,
     *USER_FIELDS,
+    *PREFIX_FIELDS,
 )
 QUERY: Final = "&".join(f"name[]={name}" for name in FAMILIES)
 SLOW_COMMANDS: Final = 10
@@ -74,6 +76,7 @@ class MemberDetails:
             document["error"] = text.reason
         else:
             document |= read_metrics(text) | {"users": read_usage(text), "at": time.time()}
+            document["prefixes"] = read_prefixes(text)
         if isinstance(slow, str):
             document["error"] = document["error"] or slow
         else:

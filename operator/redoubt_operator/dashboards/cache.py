@@ -1,4 +1,4 @@
-"""The row of the cluster dashboard that says whether a cache is large enough.
+"""The rows of the cluster dashboard that say whether a cache is large enough, and for whose keys.
 
 The panels use the members' own metrics. Only the masters of a cluster with an eviction policy report a curve.
 """
@@ -28,6 +28,33 @@ def cache_row(labels: str) -> list[Json]:
             "How long an unused key stays in the cache.",
             {f"histogram_quantile(0.5, {idle})": "median", f"histogram_quantile(0.1, {idle})": "p10"},
             unit="s",
+        ),
+    ]
+
+
+def prefix_row(labels: str) -> list[Json]:
+    """Build the row for the prefixes in the directive key-prefixes."""
+    hits, misses, evicted = (
+        rate(f"redoubt_key_prefix_{name}_total", labels) for name in ("hits", "misses", "evicted_keys")
+    )
+    hint = "Declare the prefixes in spec.config.key-prefixes."
+    return [
+        graph(
+            "Hits by key prefix",
+            f"Estimated hits per second on masters and replicas. {hint}",
+            {f"sum by (prefix) ({hits})": "{{prefix}}"},
+        ),
+        graph(
+            "Misses by key prefix",
+            f"Estimated misses per second, by cause. Misses on evicted keys show who lacks memory. {hint}",
+            {f"sum by (prefix, cause) ({misses})": "{{prefix}} {{cause}}"},
+        ),
+        graph(
+            "Evictions by key prefix",
+            "Estimated evictions per second. A prefix with many evictions and few hits displaces "
+            f"the other prefixes. {hint}",
+            {f"sum by (prefix) ({evicted})": "{{prefix}}"},
+            is_stacked=True,
         ),
     ]
 

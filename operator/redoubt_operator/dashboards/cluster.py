@@ -6,7 +6,7 @@ metrics, which the chart's PodMonitor scrapes. Each member's series links to the
 
 from typing import Final
 
-from redoubt_operator.dashboards.cache import cache_row
+from redoubt_operator.dashboards.cache import cache_row, prefix_row
 from redoubt_operator.dashboards.panels import (
     Json,
     dashboard,
@@ -48,6 +48,7 @@ def cluster() -> Json:
             _timelines(),
             _memory(),
             cache_row(POD_LABELS),
+            prefix_row(POD_LABELS),
             _speed(),
             _replication(),
             _clients(),
@@ -149,8 +150,9 @@ def _memory() -> list[Json]:
         ),
         graph(
             "Memory by key prefix",
-            "Estimated memory of the keys on the masters, by the prefixes of the ACL users' key patterns. "
-            "All remaining keys count as (other).",
+            "Estimated memory of the keys on the masters, by the prefixes in spec.config.key-prefixes and in "
+            "the ACL users' key patterns. All remaining keys count as (other). To find your prefixes, run "
+            "kubectl redoubt memory.",
             {
                 f"sum by (prefix) (redoubt_key_prefix_memory_bytes{{{POD_LABELS}}} and on (namespace, pod) "
                 f'redis_instance_info{{{POD_LABELS},role="master"}})': "{{prefix}}"

@@ -10,6 +10,7 @@ import argparse
 import math
 import sys
 from contextlib import suppress
+from functools import partial
 from textwrap import fill
 from typing import Final
 
@@ -27,6 +28,7 @@ VERBS: Final = {
     "why": "Explain what the operator is doing and what blocks it",
     "events": "List the Events of a cluster and its Pods",
     "top": "Show throughput, memory and lag per Pod",
+    "memory": "Explain what fills the memory of all shards",
     "console": "Port-forward to the web console",
     "connect": "Run redoubt-cli against a cluster",
     "report": "Collect diagnostics for a bug report",
@@ -50,6 +52,10 @@ DETAILS: Final = {
     "why": ("The output ends with the five most recent Events.", ("demo",)),
     "events": ("The oldest Event comes first.", ("demo --watch",)),
     "top": ("Rates are measured between two scrapes.", ("demo", "demo --users", "-A --sort memory --watch")),
+    "memory": (
+        "The report shows key names, so the command needs the same permissions as connect.",
+        ("demo", "demo --hot-keys", "demo -o json"),
+    ),
     "console": ("The command prints a local URL and runs until you press Ctrl-C.", ("demo",)),
     "connect": (
         (
@@ -222,6 +228,8 @@ def _add_own(verb: str, added: argparse.ArgumentParser) -> None:
             keys = list({**SORT_KEYS, **USER_SORT_KEYS})
             about = f"sort in descending order by one of {', '.join(keys)} (default: commands)"
             add("--sort", type=_sort_key, choices=keys, default="commands", metavar="KEY", help=about)
+        case "memory":
+            _add_memory(added)
         case "console":
             about = f"namespace of the operator (default: {DEFAULT_NAMESPACE})"
             add("--operator-namespace", default=DEFAULT_NAMESPACE, metavar="NAMESPACE", help=about)
@@ -263,6 +271,19 @@ def _add_check(added: argparse.ArgumentParser) -> None:
     add("--strict", action="store_true", help="exit with status 1 for a risk, and not only for an error")
     risks, about = [one.name for one in RISKS], "accept the risk with this name. Can be repeated"
     add("--ignore", action="append", default=[], choices=risks, metavar="RISK", help=about)
+
+
+def _add_memory(added: argparse.ArgumentParser) -> None:
+    add = added.add_argument
+    add("-o", "--output", choices=["json"], help="print the report as JSON")
+    about = "number of prefixes and keys to list, up to 50 (default: 10)"
+    add("--top", type=partial(_count, 50), default=10, metavar="N", help=about)
+    add("--hot-keys", action="store_true", help="also measure the busiest keys, which lowers throughput")
+    about = "length of the measurement of --hot-keys (default: 5)"
+    add("--duration", type=partial(_count, 3600), default=5, metavar="SECONDS", help=about)
+    add("--user", help="ACL user from spec.users (default: the user that connect takes)")
+    about = "give up on a shard after this time (default: 60)"
+    add("--timeout", type=_seconds, default=60.0, metavar="SECONDS", help=about)
 
 
 def _add_restore(added: argparse.ArgumentParser) -> None:
@@ -316,6 +337,12 @@ def _seconds(text: str) -> float:
         if 0 < (value := float(text)) < math.inf:
             return value
     raise argparse.ArgumentTypeError(f"{text!r} is not a positive number of seconds")
+
+
+def _count(maximum: int, text: str) -> int:
+    if text.isdecimal() and 1 <= int(text) <= maximum:
+        return int(text)
+    raise argparse.ArgumentTypeError(f"{text!r} is not a whole number from 1 to {maximum}")
 
 
 def _sort_key(text: str) -> str:

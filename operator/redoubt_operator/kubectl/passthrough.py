@@ -28,6 +28,7 @@ POLL_INTERVAL_S: Final = 2.0
 PASSWORD_PATH: Final = "/etc/redoubt-auth/password"
 # Like the server, skip one byte order mark.
 READ_PASSWORD: Final = rf"LC_ALL=C sed '1s/^\xef\xbb\xbf//' {PASSWORD_PATH}"
+KEY_SURVEYS: Final = frozenset({"--bigkeys", "--memkeys", "--memkeys-samples", "--hotkeys"})
 FORWARDED: Final = re.compile(rb"Forwarding from 127\.0\.0\.1:(\d+)")
 
 # Runs in the Pod, which has the password and the TLS files, and can reach the addresses in redirections. The
@@ -72,6 +73,9 @@ def client_command(manifest: Json, words: list[str], password_path: str = "") ->
 
 async def connect_command(kube: Kube, command: list[str], manifest: Json, words: list[str]) -> list[str]:
     """Return the command line for `connect`. `command` is the result of `kubectl`. Raises Refused."""
+    if not KEY_SURVEYS.isdisjoint(words) and len((manifest.get("status") or {}).get("shards") or ()) > 1:
+        name = manifest["metadata"]["name"]
+        sys.stderr.write(f"This examines one shard. For all shards, run `kubectl redoubt memory {name}`.\n")
     login = await find_login(kube, manifest, words)
     if login is None:
         return [*command, *client_command(manifest, words)]

@@ -34,6 +34,7 @@ from redoubt_operator.kubectl.event_log import FOLLOW_EVERY_S, read_events, show
 from redoubt_operator.kubectl.explanation import explain
 from redoubt_operator.kubectl.kept_copies import copies_of, copies_page, discard_copy, fetch_copy
 from redoubt_operator.kubectl.kubeconfig import KubeconfigError, connect
+from redoubt_operator.kubectl.memory.command import show_memory
 from redoubt_operator.kubectl.operations import Outcome, Refused
 from redoubt_operator.kubectl.passthrough import connect_command, cutover_command, kubectl, show_console
 from redoubt_operator.kubectl.pause import set_paused
@@ -93,6 +94,8 @@ async def _run(options: argparse.Namespace) -> list[str]:
             await show_events(connection.kube, namespace, options.name, console, every_s)
         elif options.verb == "top":
             await _show_top(connection.kube, "" if options.all_namespaces else namespace, options, console)
+        elif options.verb == "memory":
+            await show_memory(connection.kube, namespace, options, console)
         elif options.verb == "console":
             place = f"#{namespace}/{options.name}" if options.name else ""
             await show_console(connection.kube, kubectl(options), options.operator_namespace, place, console)

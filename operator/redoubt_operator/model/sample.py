@@ -55,6 +55,7 @@ class Sample:
     throttled_share: float = 0.0  # The share of time in which writes wait for a replica.
     lookups_per_s: float = 0.0
     estimate: HitRatioEstimate | None = None
+    evictable_share: float = 0.0  # Of the keys, under the server's policy.
     largest_slot: SlotShare = NO_SLOT
     busiest_slot: SlotShare = NO_SLOT
 
@@ -68,3 +69,8 @@ class Sample:
     def memory_share(self) -> float | None:
         """Used memory as a fraction of maxmemory, or None without a limit."""
         return self.used_memory_bytes / self.maxmemory_bytes if self.maxmemory_bytes else None
+
+    @property
+    def unevictable_memory_share(self) -> float | None:
+        """The part of `memory_share` that eviction cannot free, if all keys are of similar size."""
+        return None if self.memory_share is None else self.memory_share * (1 - self.evictable_share)

@@ -45,6 +45,10 @@ LOGGED: Final = "redis_aof_last_write_status"
 REWRITTEN: Final = "redis_aof_last_bgrewrite_status"
 DEGRADED: Final = "redoubt_synchronous_degraded"
 BLOCKED: Final = "redoubt_synchronous_blocked"
+EXPIRING: Final = "redis_db_keys_expiring"
+INSTANCE: Final = "redis_instance_info"  # Only the start of its policy label is read.
+EVICTS_ALL: Final = 'maxmemory_policy="allkeys-'
+EVICTS_VOLATILE: Final = 'maxmemory_policy="volatile-'
 # Older servers lack these series.
 IN_SYNC: Final = "redoubt_replicas_in_sync"
 SYMPTOM: Final = "redoubt_cluster_symptom"
@@ -71,7 +75,7 @@ SERIES: Final = (
     *(USED, LIMIT, KEYS, EVICTED, EXPIRED, COMMANDS, HITS, MISSES, CLIENTS, OFFSET, SLOTS, SYNCED),
     *(SAVED, LOGGED, REWRITTEN, ERRORS, DEGRADED, BLOCKED, CLIENTS_MAX, REPLICAS, BUSY, WRITES_REFUSED),
     *(HARD_LIMIT, UNRECLAIMABLE, PRESSURE, LIMIT_EVICTED, LIMIT_REFUSED, LIMIT_WAITED, THROTTLED),
-    *(USER_CLIENTS, ESTIMATE, ESTIMATE_READS, ESTIMATE_SETTLED, IN_SYNC, SYMPTOM),
+    *(USER_CLIENTS, ESTIMATE, ESTIMATE_READS, ESTIMATE_SETTLED, IN_SYNC, SYMPTOM, EXPIRING, INSTANCE),
     *LARGEST_SLOT,
     *BUSIEST_SLOT,
 )
@@ -109,6 +113,8 @@ def read_series(text: str) -> dict[str, float]:
             values[KEYS_OUTSIDE_DB0] = values.get(KEYS_OUTSIDE_DB0, 0.0) + value
         elif name == ESTIMATE:
             values |= {label: value for label in ESTIMATE_LABELS if label in line}
+        elif name == INSTANCE:
+            values |= {label: value for label in (EVICTS_ALL, EVICTS_VOLATILE) if label in line}
         elif name == USER_CLIENTS:
             top_user = max(top_user, (value, line[name_end:labels_end].partition('"')[2][:-1]))
     if top_user[0]:
@@ -178,6 +184,7 @@ class History:
             throttled_share=rate(THROTTLED),
             lookups_per_s=rate(HITS) + rate(MISSES),
             estimate=_estimate(last),
+            evictable_share=_evictable_share(last),
             largest_slot=_slot_share(last, LARGEST_SLOT),
             busiest_slot=_slot_share(last, BUSIEST_SLOT),
         )
@@ -193,6 +200,12 @@ def _estimate(values: dict[str, float]) -> HitRatioEstimate | None:
     if not (0 < reads_per_s < inf and all(0 <= ratio <= 1 for ratio in ratios)):
         return None
     return HitRatioEstimate(ratios, reads_per_s, is_settled=bool(values.get(ESTIMATE_SETTLED)))
+
+
+def _evictable_share(values: dict[str, float]) -> float:
+    if EVICTS_VOLATILE in values:
+        return min(max(values.get(EXPIRING, 0.0), 0.0) / max(values.get(KEYS, 0.0), 1.0), 1.0)
+    return float(EVICTS_ALL in values)
 
 
 def _slot_share(values: dict[str, float], names: tuple[str, str]) -> SlotShare:

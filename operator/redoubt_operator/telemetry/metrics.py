@@ -280,6 +280,11 @@ _POD_GAUGES: Final[tuple[tuple[str, str, Callable[[Sample], float | None]], ...]
     ("memory_max_bytes", "maxmemory, or 0 if there is no limit.", lambda sample: sample.maxmemory_bytes),
     ("memory_share", "Used memory as a fraction of maxmemory.", lambda sample: sample.memory_share),
     (
+        "unevictable_memory_share",
+        "Estimated fraction of maxmemory that the eviction policy cannot free.",
+        lambda sample: sample.unevictable_memory_share,
+    ),
+    (
         "memory_limit_bytes",
         "Hard memory limit of the server. Absent if the server knows none.",
         lambda sample: sample.memory_limit_bytes or None,

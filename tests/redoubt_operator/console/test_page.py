@@ -9,6 +9,9 @@ from typing import Any
 import pytest
 from playwright.async_api import Locator, Page, async_playwright, expect
 
+from redoubt.reports import metrics
+from redoubt_operator.console.member_details import FAMILIES, read_metrics
+from redoubt_operator.console.prefix_usage import read_prefixes
 from redoubt_operator.console.server import ConsoleServer
 from redoubt_operator.console.state import ConsoleState
 from redoubt_operator.model.names import Key
@@ -16,6 +19,7 @@ from redoubt_operator.model.observation import ClusterMeta, Observation
 from redoubt_operator.model.user_requests import UserReason
 from redoubt_operator.plan.core.jobs import Phase
 from testbed import utilities
+from tests.redoubt.harness import Harness
 from tests.redoubt_operator.fake_api import FakeApi, serve
 from tests.redoubt_operator.related_resources import backup, put_all, user
 
@@ -65,7 +69,36 @@ async def check_page(page: Page, state: ConsoleState) -> None:
     await shows(page.get_by_role("region", name="RedoubtUsers").locator(".state"), ["RulesRefused", "Ready"])
 
 
-def test_the_page_is_never_greener_than_the_status() -> None:
+class BusyMember:
+    """The details of a real server, which gets one second of reads between two queries."""
+
+    def __init__(self) -> None:
+        self.server = Harness(
+            "--key-prefixes", "web:", "--maxmemory", "9mb", "--maxmemory-policy", "allkeys-lru"
+        )
+        self.client = self.server.connect()
+        self.client.ask("MSET", "web:secret", "x" * 3 * 2**20, "secret", "x" * 2**20)
+        self.seconds = 0
+
+    async def collect(self, _: Key) -> dict[str, Any]:
+        self.client.ask("MGET", *["web:absent"] * 10)
+        self.client.ask("EXISTS", *["web:secret"] * 30)
+        self.server.advance(1000)
+        self.seconds += 1
+        text = "".join(metrics.render(self.server.node.state, set(FAMILIES)))
+        member = read_metrics(text) | {"prefixes": read_prefixes(text), "at": self.seconds}
+        return {"cache-0-0": member | {"isMaster": True}, "cache-0-1": member | {"isMaster": False}}
+
+
+async def check_prefixes(page: Page) -> None:
+    await page.get_by_text("Latency, slow log and memory").click()
+    row = page.get_by_role("table", name="Usage by key prefix").get_by_role("row").filter(has_text="web:")
+    cells = ["75 %", "3.0 MiB", "1", "75 %", "60", "0", "0", "20", "0", "0"]
+    await expect(row.locator("td")).to_have_text(cells, timeout=TIMEOUT_MS)
+    assert "secret" not in await page.content()
+
+
+def test_the_page_is_never_greener_than_the_status_and_shows_prefixes() -> None:
     async def scenario() -> list[object]:
         api = FakeApi()
         failed = backup("first", time.time(), Phase.FAILED, reason="StoreFull", message="<b>No space.</b>")
@@ -73,6 +106,7 @@ def test_the_page_is_never_greener_than_the_status() -> None:
         errors: list[object] = []
         async with serve(api) as kube, async_playwright() as playwright:
             site = ConsoleServer(ConsoleState(), kube, lambda: "")
+            site.details = BusyMember()
             site.namespaces = lambda: ("bank", "shop")
             blocker = {"reason": "InvalidSpec", "evidence": "spec.shards: wrong"}
             site.state.on_observed(KEY, SEEN, INVALID | {"blockers": [blocker]})
@@ -86,6 +120,7 @@ def test_the_page_is_never_greener_than_the_status() -> None:
                 page.on("pageerror", errors.append)
                 await page.goto(f"http://127.0.0.1:{runner.addresses[0][1]}/#shop/cache")
                 await check_page(page, site.state)
+                await check_prefixes(page)
             finally:
                 await browser.close()
                 await runner.cleanup()

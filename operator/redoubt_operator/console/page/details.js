@@ -4,6 +4,7 @@
 
 import { h } from "./dom.js";
 import { bytes, clock, count, duration, percent } from "./format.js";
+import { usageByPrefix } from "./prefixes.js";
 
 const PARTS = { keys: "Keys", expires: "TTLs", values: "Values", buffers: "Buffers", startup: "Startup", fragmentation: "Fragmentation" };
 
@@ -87,6 +88,7 @@ export function showDetails(name, now, before) {
           ...latencies(pod, one, before?.[pod]), h("td", {}, busiest(one, before?.[pod])),
           h("td", { class: "number" }, count(one.clients.connected)), h("td", { class: "number" }, count(one.clients.blocked)),
           h("td", { class: "number" }, bytes(one.savedBytes)), ...Object.keys(PARTS).map((part) => h("td", { class: "number" }, bytes(one.memory[part])))])))),
+    ...usageByPrefix(name, pods, before),
     ...usageByUser(pods, before),
     ...searchIndexes(pods, before),
     h("h3", {}, "Slow log"),
@@ -95,7 +97,6 @@ export function showDetails(name, now, before) {
     h("h3", {}, "Hot slots"),
     hot.length ? h("ol", {}, hot.map(({ pod, slot, keys, cpuUs }) => h("li", {}, `Slot ${slot} on ${pod}: ${duration(cpuUs / 1e6)} of CPU time, ${count(keys)} keys`)))
       : h("p", {}, "No per-slot statistics. To enable them, set ", h("code", {}, 'spec.config: {cluster-slot-stats-enabled: "yes"}'), "."),
-    h("p", {}, "The console never shows key names. To find hot keys, run ", h("code", {}, "HOTKEYS START METRICS 1 CPU DURATION 30"),
-      " and then ", h("code", {}, "HOTKEYS GET"), " in ", h("code", {}, `kubectl redoubt connect ${name}`), "."),
+    h("p", {}, "The console never shows key names. To find large and hot keys, run ", h("code", {}, `kubectl redoubt memory ${name} --hot-keys`), "."),
   ];
 }

@@ -27,7 +27,7 @@ def status_entries(status: Json, now_s: float) -> list[Entry]:
         _spec(status),
         sites_entry(status),
         _message("Cache", status.get("cache")),
-        _message("Autoscaling", status.get("autoscaling")),
+        _autoscaling(status.get("autoscaling") or {}),
         _search(status),
         _volumes(status, now_s),
         archive_entry(status, now_s),
@@ -52,6 +52,12 @@ def _spec(status: Json) -> Entry | None:
 
 def _message(title: str, part: Json | None) -> Entry | None:
     return entry(title, Tone.NEUTRAL, part["message"]) if part and part.get("message") else None
+
+
+def _autoscaling(row: Json) -> Entry | None:
+    if row.get("warning"):
+        return entry("Autoscaling", Tone.WAITING, row["warning"])
+    return _message("Autoscaling", row)
 
 
 def _search(status: Json) -> Entry | None:

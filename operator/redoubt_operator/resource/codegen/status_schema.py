@@ -5,9 +5,9 @@ The schema must list every field that plan/status/ writes, because the API serve
 
 from typing import Any
 
-from redoubt_operator.resource.codegen.scalar_schemas import number, text
 from redoubt_operator.resource.codegen.autoscaling_schema import autoscaling_schema
 from redoubt_operator.resource.codegen.member_moves_schema import member_moves_schema
+from redoubt_operator.resource.codegen.scalar_schemas import number, text
 from redoubt_operator.resource.codegen.sites_schema import sites_status_schema
 
 Schema = dict[str, Any]
@@ -561,6 +561,3 @@ def _shard_schema() -> Schema:
             },
         },
     }
-
-
-

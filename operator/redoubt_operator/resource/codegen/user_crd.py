@@ -10,7 +10,7 @@ import yaml
 from redoubt_operator.model import names
 from redoubt_operator.resource.codegen.backup_crds import Column, single_version_crd
 from redoubt_operator.resource.codegen.crd import Schema, object_schema
-from redoubt_operator.resource.codegen.scalar_schemas import number, text
+from redoubt_operator.resource.codegen.scalar_schemas import text
 from redoubt_operator.resource.codegen.status_schema import condition_schema, status_of
 from redoubt_operator.resource.user_limits import Limits
 from redoubt_operator.resource.user_policy import DNS_LABEL, RULE_FORMS, RULE_PATTERN
