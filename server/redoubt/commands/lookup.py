@@ -73,10 +73,10 @@ def count_hit(ctx: Session, key: bytes) -> None:
 
 
 def count_miss(ctx: Session, key: bytes) -> None:
-    """Count and notify a read that has just missed."""
+    """Count and notify a read that has missed."""
     ctx.state.statistics.keyspace_misses += 1
     if ctx.db.tracking.prefixes is not None:
-        ctx.db.tracking.prefixes.add_miss(key)
+        ctx.db.tracking.prefixes.new_misses.add(key)
     ctx.notify(EVENT_MISS, b"keymiss", key)
 
 

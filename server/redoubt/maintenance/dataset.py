@@ -97,6 +97,8 @@ class Maintenance(MaintenanceHook):
     def reset_prefixes(self) -> str:
         prefixes = [prefix.encode() for prefix in self.state.config.key_prefixes]
         self.evictor.tracking.prefixes = PrefixCounters(prefixes) if prefixes else None
+        if self.evictor.tracking.miniatures is not None:
+            self.evictor.tracking.miniatures.missed_keys = [] if prefixes else None
         return ""
 
     def apply_config(self) -> str:

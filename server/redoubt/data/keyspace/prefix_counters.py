@@ -18,8 +18,6 @@ from redoubt.data.native.buckets.miniatures import Miniatures
 EXACT_EVENTS_PER_TICK: Final = 100
 # A replica and a server that does not evict have no miniatures, and so no causes.
 PREFIX_CAUSES: Final = [*CAUSES, "unknown"]
-# As in `Miniatures.samples`, which is too slow to call for every miss.
-SAMPLE_RANGE: Final = 1 << 24
 
 
 class EventCounts:
@@ -67,44 +65,32 @@ class PrefixCounters:
         self.evictions = EventCounts(self.prefixes)
         # For each prefix, the misses for each of PREFIX_CAUSES.
         self.misses = [[0] * len(PREFIX_CAUSES) for _ in self.hits.counts]
-        self._new_misses = EventCounts(self.prefixes)
+        self.new_misses = EventCounts(self.prefixes)
         self._causes = [MissCauses() for _ in self.hits.counts]
-        self._miniatures: Miniatures | None = None
-        self._threshold: i64 = 0
-
-    def add_miss(self, key: bytes) -> None:
-        """Count a miss. No other lookup may have followed the lookup that missed."""
-        self._new_misses.add(key)
-        hashed: i64 = hash(key)
-        if hashed >> 16 & SAMPLE_RANGE - 1 < self._threshold:
-            self._add_cause(key, int(hashed >> 16 & SAMPLE_RANGE - 1) << 16)
 
     def tick(self, miniatures: Miniatures | None) -> None:
-        """Bring all counts up to date, and follow the current miniatures."""
-        for events in (self.hits, self.evictions, self._new_misses):
+        """Bring all counts up to date."""
+        if miniatures is not None:
+            self._take_causes(miniatures)
+        for events in (self.hits, self.evictions, self.new_misses):
             events.tick()
-        for index, count in enumerate(self._new_misses.counts):
+        for index, count in enumerate(self.new_misses.counts):
             if miniatures is None:
                 self.misses[index][-1] += count
             elif count:
                 for cause, part in enumerate(self._causes[index].divide(count, miniatures.rate())):
                     self.misses[index][cause] += part
-        self._new_misses.counts = [0] * len(self.misses)
-        self._miniatures = miniatures
-        self._threshold = 0 if miniatures is None else int(miniatures.rate() * SAMPLE_RANGE)
+        self.new_misses.counts = [0] * len(self.misses)
 
-    def _add_cause(self, key: bytes, identity: int) -> None:
-        miniatures = self._miniatures
-        if miniatures is None:
-            return
-        cause = CAUSES[miniatures.last_cause]
-        if cause == "never_stored" or not miniatures.samples(identity):  # The rate can fall within a tick.
-            return
-        causes = self._causes[prefix_index(self.prefixes, key)]
-        if cause == "evicted":
-            causes.evicted += 1 / miniatures.rate()
-        else:
-            causes.expired += 1 / miniatures.rate()
+    def _take_causes(self, miniatures: Miniatures) -> None:
+        weight = 1 / miniatures.rate()
+        for key, cause in miniatures.missed_keys or []:
+            causes = self._causes[prefix_index(self.prefixes, key)]
+            if CAUSES[cause] == "evicted":
+                causes.evicted += weight
+            else:
+                causes.expired += weight
+        miniatures.missed_keys = []
 
 
 def prefix_index(prefixes: list[bytes], key: bytes) -> int:

@@ -209,6 +209,7 @@ class Access:
     def missed(self, key: bytes) -> None:
         if self.effects & READS and (miniatures := self.sampling(key)) is not None:
             miniatures.access(self.identity(key), False, True, self.touches())
+            miniatures.name_miss(key)
 
 
 class VictimPool:

@@ -45,9 +45,11 @@ cdef class Access:
             self.written(entry, hashed, False)
         return 0
 
-    cdef inline void missed(self, Py_hash_t hashed) noexcept:
+    cdef inline int missed(self, bytes key, Py_hash_t hashed) except -1:
         if self.effects & READS and self.samples(hashed):
             self.miniatures.access(self.identity(hashed), False, True, self.touches())
+            self.miniatures.name_miss(key)
+        return 0
 
     cdef int written(self, const uint8_t *entry, Py_hash_t hashed, bint touches) except -1:
         self.miniatures.write(self.identity(hashed), self.size(entry), _due_ms(entry), touches)

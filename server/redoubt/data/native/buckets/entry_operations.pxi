@@ -25,7 +25,7 @@ cdef inline object _access(Entries values, bytes key, object now_ms, Access acce
     cdef int64_t due_ms = 0 if position < 0 else _due_ms(values.entry_at(position))
     if position < 0 or (due_ms and <int64_t>now_ms > due_ms):
         if access is not None:
-            access.missed(hashed)
+            access.missed(key, hashed)
         return None if position < 0 else _EXPIRED
     if access is not None:
         access.found(values, position, hashed)

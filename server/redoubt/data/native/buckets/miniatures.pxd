@@ -53,6 +53,7 @@ cdef class Miniatures:
     cdef readonly int count
     cdef public int64_t large_bytes
     cdef readonly int last_cause
+    cdef public list missed_keys
     cdef Policy policy
     cdef int64_t origin_ms
     cdef int records_max
@@ -73,6 +74,7 @@ cdef class Miniatures:
     cpdef void adopt(
         self, uint64_t identity, int64_t size, int64_t due_ms, int64_t accessed_ms, int counter
     ) noexcept
+    cpdef name_miss(self, bytes key)
     cpdef void replaced(self, uint64_t identity) noexcept
     cpdef void delete(self, uint64_t identity) noexcept
 

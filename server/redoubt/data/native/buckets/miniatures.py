@@ -33,6 +33,9 @@ RECORDS_MAX = 4096
 _SAMPLE_RANGE: Final = 1 << 24
 _FINGERPRINTS: Final = 1 << 15
 _POOL_SIZE: Final = 16
+# Each tick takes the missed keys, which are usually a few dozen.
+_MISSED_KEYS_MAX: Final = 2048
+_PREFIX_BYTES_MAX: Final = 64
 # A prime above any number of records. Neighbouring records must not have similar ages.
 _SCATTER: Final = 18_223
 # A record's times count steps from an origin that lies this far before the start.
@@ -73,6 +76,8 @@ class Miniatures:
         self.large_bytes = 1 << 62
         # The cause of the server's latest miss on a sampled key: 0 evicted, 1 expired, 2 never stored.
         self.last_cause = 0
+        # A list here gets the start of each missed key that was evicted or expired, with that cause.
+        self.missed_keys: list[tuple[bytes, int]] | None = None
         self._policy = policy
         self._threshold = max(1, int(rate * _SAMPLE_RANGE))
         self._origin_ms = max(policy.now_ms - _PAST_MS, 0)
@@ -129,6 +134,11 @@ class Miniatures:
         records = self._records.values()
         grown = sum(one.size - one.read_size for one in records if 0 < one.read_size < one.size)
         return grown / max(sum(one.size for one in records), 1)
+
+    def name_miss(self, key: bytes) -> None:
+        """Add the key of the miss that `access` has just replayed to `missed_keys`."""
+        if self.missed_keys is not None and self.last_cause < 2 and len(self.missed_keys) < _MISSED_KEYS_MAX:
+            self.missed_keys.append((key[:_PREFIX_BYTES_MAX], self.last_cause))
 
     def replaced(self, identity: int) -> None:
         """Record that a client has stored a whole value, so that its new size does not count as growth."""

@@ -1,6 +1,6 @@
 # cython: language_level=3, boundscheck=False, wraparound=False, initializedcheck=False, cdivision=True
 # cython: binding=False, always_allow_keywords=False, auto_pickle=False
-"""The compiled version of `miniatures.py`, which documents the model. Nothing here allocates after the start.
+"""The compiled version of `miniatures.py`, which documents the model. Only `name_miss` allocates in a lookup.
 
 Between two calls, a record is in use exactly if a miniature holds its key.
 """
@@ -28,6 +28,8 @@ cdef extern from *:
 cdef enum:
     STEP_MS = 10
     ALL = 255
+    MISSED_KEYS_MAX = 2048
+    PREFIX_BYTES_MAX = 64
     SCATTER = 18223
     EVICTED = CACHES
     NEVER_STORED = CACHES + 2
@@ -90,6 +92,10 @@ cdef class Miniatures:
                 if 0 < self.read_sizes[slot] < self.records[slot].size:
                     grown += self.records[slot].size - self.read_sizes[slot]
         return grown / <double>max(total, 1)
+
+    cpdef name_miss(self, bytes key):
+        if self.missed_keys is not None and self.last_cause < 2 and len(self.missed_keys) < MISSED_KEYS_MAX:
+            self.missed_keys.append((key[:PREFIX_BYTES_MAX], self.last_cause))
 
     cpdef void replaced(self, uint64_t identity) noexcept:
         cdef Record *record = _find(self, identity)

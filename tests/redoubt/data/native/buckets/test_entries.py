@@ -19,6 +19,7 @@ from redoubt.data.native.memory.object_sizes import size_of_length
 from redoubt.data.native.text.glob_match import Matcher
 from redoubt.data.types.hash import Hash
 from redoubt.data.types.inline import from_inline, inlined
+from redoubt.data.types.value import size_of
 from tests.redoubt.data.native.buckets.test_policy import NOW_MS, policy_of
 from tests.redoubt.twins import needs_kernels, twin_of
 
@@ -362,3 +363,13 @@ def test_a_ttl_on_a_tenth_of_the_keys_takes_less_than_the_30_bytes_per_key_of_va
             changed += 1
         growth_bytes += sys.getsizeof(values)
     assert growth_bytes / changed < 30
+
+
+@given(st.dictionaries(st.binary(max_size=300), st.sampled_from([b"", b"v" * 20, b"v" * 3000]), max_size=20))
+def test_the_sizes_of_the_entries_are_in_the_order_of_their_keys(pairs: dict[bytes, bytes]) -> None:
+    for form in (entries, twin_of(entries)):
+        values = form.Entries()
+        for key, value in pairs.items():
+            values[key] = value
+        found = {values.key_at(at): size for at, size in enumerate(form.entry_sizes(values, size_of))}
+        assert found == {key: len(key) + size_of(value) for key, value in pairs.items()}

@@ -23,7 +23,8 @@ def random_history(module, seed: int, rank: int, is_volatile: bool) -> list[obje
     caches = module.Miniatures(policy, 1.0, random.choice([20, 70]))
     caches.set_limits([1000 * factor for factor in FACTORS], 7.5)
     identities = [random.getrandbits(48) << 16 | random.getrandbits(1) for _ in range(90)]
-    seen: list[object] = []
+    caches.missed_keys = []
+    seen: list[object] = [caches.missed_keys]
     for _ in range(600):
         policy.now_ms += random.choice([0, 10, 700])
         identity, step = random.choice(identities), random.random()
@@ -32,6 +33,7 @@ def random_history(module, seed: int, rank: int, is_volatile: bool) -> list[obje
             caches.sweep(5)
         elif step < 0.5:
             seen.append(caches.access(identity, *(random.random() < 0.7 for _ in range(3))))
+            caches.name_miss(b"k" * size)
         elif step < 0.9:
             caches.write(identity, size, due_ms, step < 0.7)
         elif step < 0.92:
