@@ -12,7 +12,7 @@ from enum import StrEnum
 from typing import Any, Final
 
 from redoubt_operator.model.timestamps import rfc3339, seconds
-from redoubt_operator.plan.scaling.load import Load, Situation
+from redoubt_operator.plan.scaling.load import DAY_S, Load, Situation
 from redoubt_operator.plan.scaling.size import Size, within_bounds
 from redoubt_operator.resource import quantity
 
@@ -26,6 +26,7 @@ PROBATION_S: Final = 3600
 # In multiples of scaleDownDelay. Growth within a week proves a scale-down wrong, such as that of a weekend.
 REVERSAL_PERIODS: Final = 7
 HOLD_PERIODS: Final = 30
+HOLD_S_MAX: Final = 90 * DAY_S
 
 
 class Trigger(StrEnum):
@@ -70,13 +71,14 @@ def measure(trigger: str, load: Load) -> float | None:
 
 def record_step(now: Situation, step: Step) -> None:
     """Store a step. Growth that reverses a scale-down suspends further scale-downs."""
-    if step.trigger is not Trigger.SURPLUS and _has_shrunk_lately(now):
-        now.row["scaleDownAfter"] = rfc3339(now.now_s + HOLD_PERIODS * now.scaling.scale_down_delay_s)
-    now.row["lastStep"] = {
-        "trigger": step.trigger.value,
-        "fromShards": now.size.shards,
-        "fromMemory": quantity.format_bytes(now.size.memory_bytes),
-    }
+    origin = {"fromShards": now.size.shards, "fromMemory": quantity.format_bytes(now.size.memory_bytes)}
+    if _has_shrunk_lately(now) and step.trigger is Trigger.SURPLUS:
+        origin = {name: _last(now)[name] for name in origin}  # A series of scale-downs is undone as a whole.
+    elif _has_shrunk_lately(now):
+        now.row["scaleDownAfter"] = rfc3339(
+            now.now_s + min(HOLD_PERIODS * now.scaling.scale_down_delay_s, HOLD_S_MAX)
+        )
+    now.row["lastStep"] = {"trigger": step.trigger.value, **origin}
     if step.expected is not None:
         now.row["lastStep"] |= {
             "before": round(measure(step.trigger, now.load) or 0.0, 3),

@@ -146,7 +146,7 @@ def test_a_manual_shard_count_applies_within_the_bounds() -> None:
     live(world, 300, 1500)
     assert size(world) == (6, "1Gi")
     live(world, 1200, 1500)
-    assert size(world) == (4, "1Gi")  # Autoscaling continues after the scale-down delay.
+    assert size(world) == (4, "896Mi")  # Autoscaling continues after the scale-down delay.
 
 
 def test_a_new_shard_count_keeps_the_autoscaled_memory() -> None:

@@ -18,7 +18,7 @@ from tests.redoubt_operator.plan.scaling.weeks import Traffic, Weeks
 
 pytestmark = SLOW_MODULE
 
-DAYS = effort(test=3, proof=21)
+DAYS = effort(test=2, proof=21)
 SHARDS_ONLY = {"memory": None, "shard_bounds": {"min": 2, "max": 12}}
 
 
@@ -70,11 +70,11 @@ def test_a_peak_that_the_operator_missed_is_not_taken_for_calm() -> None:
 
 def test_the_scale_down_of_a_weekend_is_undone_and_not_repeated() -> None:
     weeks = Weeks().run(DAYS + 7, lambda hour: daily(hour, 400 if hour % 168 < 48 else 1900))
-    assert weeks.sizes == [(1, 4096), (1, 1024), (1, 4096)]
+    assert weeks.sizes == [(1, 4096), (1, 1024), (1, 768), (1, 4096)]
 
 
 def test_a_scale_down_on_a_wrong_estimate_is_undone_and_not_repeated() -> None:
-    weeks = Weeks().run(DAYS, lambda _: Traffic(1500, estimate_error=10))
+    weeks = Weeks().run(DAYS + 1, lambda _: Traffic(1500, estimate_error=10))
     assert weeks.sizes == [(1, 4096), (1, 1024), (1, 4096)]
 
 
@@ -126,9 +126,10 @@ def test_a_hot_key_causes_no_oscillation(reports_slots: bool, steps: int, text: 
 
 def test_several_hot_slots_are_spread_instead_of_adding_shards(monkeypatch: pytest.MonkeyPatch) -> None:
     hot = {7: 0.3, 8: 0.3, 9: 0.3}
+    stats = [SlotStats(slot, 1, commands_per_minute=10**6 * (slot in hot)) for slot in (*hot, 8000, 16000)]
     monkeypatch.setattr(
         "tests.redoubt_operator.world.figures_of",
-        lambda server, _: tuple(SlotStats(slot, 1, 0, 0, 10**6) for slot in hot if server.slots >> slot & 1),
+        lambda server, _: tuple(one for one in stats if server.slots >> one.slot & 1),
     )
     weeks = Weeks(3, **SHARDS_ONLY, commandsPerSecond=50_000)
     weeks.run(DAYS / 2, lambda _: Traffic(100, 90_000, hot_slots=hot))
