@@ -36,12 +36,12 @@ def warning(weeks: Weeks) -> str:
 
 @pytest.mark.parametrize("delay", [None, "24h"])
 def test_an_oversized_cache_shrinks_to_its_daily_peak(delay: str | None) -> None:
-    weeks = Weeks(scaleDownDelay=delay).run(DAYS, daily)
+    weeks = Weeks(scaleDownDelay=delay).run(DAYS + 1, daily)
     assert (weeks.harm_s, weeks.reversals) == (0, 0) and 1100 < weeks.sizes[-1][1] <= 1536
 
 
 def test_nights_without_an_estimate_do_not_prevent_a_scale_down() -> None:
-    weeks = Weeks().run(DAYS, lambda hour: replace(daily(hour), reads_per_s=daily(hour).reads_per_s / 4))
+    weeks = Weeks().run(DAYS + 1, lambda hour: replace(daily(hour), reads_per_s=daily(hour).reads_per_s / 4))
     assert (weeks.harm_s, weeks.reversals) == (0, 0) and weeks.sizes[-1][1] <= 1536
 
 
