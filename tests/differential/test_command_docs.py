@@ -89,7 +89,7 @@ HELP_IN_OTHER_WORDS = {
     "xgroup",
     "xinfo",
 }
-OWN_SUBCOMMANDS = ("PREFIXES ",)  # of MEMORY
+OWN_SUBCOMMANDS = ("PREFIXES ", "SAMPLE ")  # of MEMORY
 # `test_administration` compares the help of the newer commands.
 NOT_IN_REDIS_7 = {"commandlog", "ft.config", "ft.cursor", "hotkeys", "json.debug", "redoubt"}
 
