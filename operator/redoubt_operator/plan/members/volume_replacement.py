@@ -17,9 +17,11 @@ from typing import Any, Final, NamedTuple
 from redoubt_operator.model import names
 from redoubt_operator.model.actions import DeleteClaim, PatchClaim, RecordEvent
 from redoubt_operator.model.blockers import BlockerReason
+from redoubt_operator.model.conditions import ReplicationHealthy
 from redoubt_operator.model.container_failures import has_damaged_files, is_retrying_damaged_files, log_tail
 from redoubt_operator.model.observation import Claim
 from redoubt_operator.model.timestamps import rfc3339, seconds
+from redoubt_operator.plan.core.conditions import age_s
 from redoubt_operator.plan.core.deletion_hints import retirement_hint
 from redoubt_operator.plan.core.draft import WAITING_S, Blocker, Draft, pod_deletion
 from redoubt_operator.plan.core.messages import sentences
@@ -160,7 +162,10 @@ def _obstacle(
     runs_alike = (server.pod.revision, server.pod.image) == (master.pod.revision, master.pod.image)
     if failure.reason == FILES_DAMAGED and not runs_alike:
         return f"The files may be intact, because the image or the spec differs from Pod {master.pod.name}."
+    # A node pool upgrade can hit one shard many times. A lost node counts only until the replicas are back.
+    degraded_s = age_s(view.seen, ReplicationHealthy.name, "False", now_s)
     rows = replaced_volumes(view)
+    rows = [one for one in rows if one["reason"] != NODE_LOST or now_s - _time_s(one) <= degraded_s]
     if (
         sum(one["shard"] == shard.index and now_s - _time_s(one) < PERIOD_S for one in rows)
         >= REPLACEMENTS_MAX

@@ -211,6 +211,20 @@ def test_replacements_are_bounded_even_if_the_old_claims_are_deleted():
     world.assert_repaired()
 
 
+def test_lost_nodes_count_towards_the_bound_only_while_no_replacement_works():
+    world = Volumes()
+    nodes = dict(world.nodes)
+    for _ in range(REPLACEMENTS_MAX + 1):
+        world.strand()
+        world.assert_repaired()
+        world.nodes |= nodes
+    world.pinned |= {f"data-demo-0-{serial}" for serial in range(20)}
+    world.strand()
+    world.run(30)
+    assert "within an hour" in world.blocker()["evidence"]
+    assert len(world.retired()) == 2 * REPLACEMENTS_MAX + 1
+
+
 def test_the_label_on_the_volume_of_a_serving_pod_is_removed():
     world = Volumes()
     for name, (claim, disk) in world.volumes.items():
