@@ -131,7 +131,7 @@ def test_shards_come_after_memory_and_go_first() -> None:
     live(world, 1500, uniform(1500))
     assert size(world) == (3, "1Gi")
     live(world, 2400, uniform(250))
-    assert size(world) == (1, "448Mi")
+    assert size(world) == (1, "512Mi")  # The next smaller point of the curve, 384Mi, misses the target.
 
 
 def test_without_a_target_a_full_cache_is_never_shrunk() -> None:
