@@ -63,6 +63,12 @@ def test_any_single_fault_leaves_one_writer_and_ends_with_writes(seed: int) -> N
     Schedule(seed).play()
 
 
+def test_a_cut_link_excludes_the_side_whose_master_still_has_a_replica() -> None:
+    schedule = Schedule(206)
+    assert schedule.name == "2x2 aaa {} link ['machine-2'] replaced"
+    schedule.play()
+
+
 @pytest.mark.parametrize("seed", seeds(4))
 @pytest.mark.parametrize("fault", [Machines.power_off, Machines.isolate])
 def test_a_pair_replaces_a_master_whose_machine_is_lost(fault, seed: int) -> None:

@@ -129,13 +129,22 @@ class Partition:
         copies = (one for one in shard.servers if one.is_serving_master or one.is_synced_replica)
         return any(one.node_id in self.servers and one.node_id not in side for one in copies)
 
-    def _cost(self, side: frozenset[str]) -> tuple[int, int, int, int, int, list[str]]:
+    def _gives_up_writes(self, shard: Shard, side: frozenset[str]) -> bool:
+        """Return whether the side has a running master whose last writes reached no remaining replica."""
+        master = shard.master
+        if master is None or master.node_id not in side:
+            return False
+        staying = (one.node_id for one in shard.replicas if one.node_id not in side)
+        return not any(self._are_linked(master.node_id, one) for one in staying)
+
+    def _cost(self, side: frozenset[str]) -> tuple[int, int, int, int, int, int, list[str]]:
         """Rank a side. Reports arrive one by one, so a second exclusion should continue the first."""
         fencing = {one.domain for one in self.record.entries if one.state is State.FENCING}
         return (
             sum(not self._survives(shard, side) for shard in self.view.shards),
             len(fencing | {self.entries[one].domain for one in side}),
             len(self.unreachable - side),
+            sum(self._gives_up_writes(shard, side) for shard in self.view.shards),
             len(side & self.view.owned.keys()),
             len(side),
             sorted(side),
