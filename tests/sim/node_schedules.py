@@ -54,13 +54,16 @@ class Schedule:
         self._inject()
         self._complicate()
         world.run(max(0, began_ms + LEASES_END_MS - world.now_ms))
-        must_recover = self.complication not in ("mixed", "brief") and self._keeps_synchronous_replicas()
+        keeps_proof = self._keeps_synchronous_replicas()
+        must_recover = self.complication not in ("mixed", "brief") and keeps_proof
         if must_recover:
             lost = [] if "link" in self.fault else stage.addresses_on(self.machines)
             stage.writers.wait_for_writes(range(stage.shards), lost, RECOVERY_MS)
         recovered_ms = world.now_ms
         world.run(1_000)
         stage.repair()
+        if self.fault == "power" and not keeps_proof and self._stays_unproven():
+            return
         stage.wait_healthy()
         if self.complication != "mixed":
             stage.wait_armed()
@@ -110,6 +113,11 @@ class Schedule:
                 leader.stop()
             else:
                 leader.pause_before_next_write(TAKEOVER_MS + random.randrange(REACTION_MS))
+
+    def _stays_unproven(self) -> bool:
+        """Without `appendfsync always`, a shard may ask for a decision after two members have lost power."""
+        self.stage.world.run(RECOVERY_MS)
+        return any(one["reason"] == "PromotionUnproven" for one in self.stage.kubernetes.status["blockers"])
 
     def _keeps_synchronous_replicas(self) -> bool:
         """A synchronous shard that loses two of its three members has no provably current copy."""

@@ -1,6 +1,7 @@
 """Clients on both sides of every partition, and the two invariants that they check.
 
 - `one acknowledging master`: once a master has acknowledged a write, no earlier master of its shard does.
+  A synchronous master may still release the held reply to a write that its successor has.
 - `writes return`: every given shard acknowledges writes again, on a member that the fault has spared.
 
 Each member has its own client, which no cut affects and which waits for its reply forever.
@@ -93,5 +94,13 @@ class Writers:
         # Two replies can overtake each other on the way to their clients.
         earlier = (one for one in reversed(self.log[shard]) if one.at_ms < new.at_ms - LATENCY_MS_MAX)
         last = next(earlier, new)
+        if last.epoch > epoch and self._was_handed_over(new, last.address):
+            return
         assert last.address == address or last.epoch < epoch, f"shard {shard}: {new} follows {last}"
         self.log[shard].append(new)
+
+    def _was_handed_over(self, write: Acknowledgment, successor: str) -> bool:
+        """The network can delay the confirmations of a write beyond the failover."""
+        is_held = self.stage.cluster(write.address).synchronous.is_used()
+        keyspace = self.stage.cluster(successor).state.keyspaces[0]
+        return is_held and keyspace.lookup(write.key.encode(), 0) is not None
