@@ -27,7 +27,8 @@ from redoubt_operator.resource.spec import ClusterSpec
 NODE_WAIT_S: Final = 120.0  # Leaves a node autoscaler the time to add a node.
 QUOTA_WAIT_S: Final = 35.0  # Covers one retry after the longest back-off of a rejected request.
 QUOTA_EXCEEDED: Final = "exceeded quota"  # The fixed text of the API server.
-NO_VOLUME: Final = ("volume", "free storage")  # From the fixed texts of kube-scheduler.
+# The fixed texts of kube-scheduler, in lower case, for a lack of volumes.
+NO_VOLUME: Final = ("available persistent volumes", "unbound immediate", "free storage", "max volume count")
 
 
 def recorded_surge(view: ClusterView) -> Mapping[str, Any]:

@@ -8,6 +8,7 @@ fields whose values the evidence quotes or, in a new cluster, all fields that sh
 import json
 import re
 from dataclasses import replace
+from itertools import takewhile
 from typing import Any, Final
 
 from redoubt_operator.model.blockers import BlockerReason
@@ -34,9 +35,14 @@ def name_suspect_fields(draft: Draft, text: str, working: str, *, is_new: bool) 
         if blocker.reason in POD_FAILURES and text:
             before = json.loads(working) if working else {} if is_new else None
             paths = _suspects(blocker, json.loads(text), before)
-            if names := list(dict.fromkeys(field_name(one[:DEPTH_MAX]) for one in paths)):
+            if names := list(dict.fromkeys(field_name(_plain(one)) for one in paths)):
                 hint = f"The cause may be in {', '.join(names[:NAMED_MAX])}. {blocker.hint}"
                 draft.blockers[at] = replace(blocker, hint=hint)
+
+
+def _plain(path: Path) -> Path:
+    """Cut a path before a free-form key. Administrators copy commands from hints."""
+    return tuple(takewhile(re.compile(r"[\w./-]{1,63}").fullmatch, path[:DEPTH_MAX]))
 
 
 def _suspects(blocker: Blocker, raw: Raw, before: Raw | None) -> list[Path]:

@@ -252,3 +252,21 @@ def test_only_a_tls_cluster_advertises_names_after_stable_addresses(mode, endpoi
         world.reconcile()
         assert config["stable-addresses"] or config["cluster-preferred-endpoint-type"] == endpoint
     assert not config["stable-addresses"]
+
+
+@pytest.mark.parametrize(
+    ("obstacle", "blocker"),
+    [
+        ('persistentvolumeclaim "missing" not found', "RollHalted"),
+        ("3 node(s) didn't match Pod's node affinity/selector", "RollHalted"),
+        ("3 node(s) did not have enough free storage", "SurgeWaits"),
+    ],
+)
+def test_surge_gives_up_a_member_only_if_that_makes_room(obstacle, blocker):
+    world = filled(storage=VOLUMES, update={"surge": True})
+    world._scheduled = lambda pod: replace(pod, unschedulable=obstacle)
+    world.edit(image="next")
+    world.run(3)
+    world.now_s += 90
+    world.run(1)
+    assert {one["reason"] for one in world.status["blockers"]} & {"RollHalted", "SurgeWaits"} == {blocker}
