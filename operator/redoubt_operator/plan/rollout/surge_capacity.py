@@ -29,6 +29,7 @@ QUOTA_WAIT_S: Final = 35.0  # Covers one retry after the longest back-off of a r
 QUOTA_EXCEEDED: Final = "exceeded quota"  # The fixed text of the API server.
 # The fixed texts of kube-scheduler, in lower case, for a lack of volumes.
 NO_VOLUME: Final = ("available persistent volumes", "unbound immediate", "free storage", "max volume count")
+NO_ZONE_LABEL: Final = "topology spread constraints (missing required label)"
 
 
 def recorded_surge(view: ClusterView) -> Mapping[str, Any]:
@@ -99,7 +100,7 @@ def _has_enough_members(spec: ClusterSpec, view: ClusterView, shard: Shard) -> b
 
 def _lacks_node(view: ClusterView, server: Server) -> bool:
     """Return whether an additional Pod waits for room that the removal of a member would free."""
-    message = server.pod.unschedulable.lower()
+    message = server.pod.unschedulable.lower().replace(NO_ZONE_LABEL, "")
     reuses_volume = not view.pods_with_wrong_volume and any(text in message for text in NO_VOLUME)
     return (reuses_volume or any(text in message for text in NO_ROOM)) and not is_outdated(view, server)
 

@@ -259,6 +259,8 @@ def test_only_a_tls_cluster_advertises_names_after_stable_addresses(mode, endpoi
     [
         ('persistentvolumeclaim "missing" not found', "RollHalted"),
         ("3 node(s) didn't match Pod's node affinity/selector", "RollHalted"),
+        ("3 node(s) didn't match pod topology spread constraints (missing required label)", "RollHalted"),
+        ("3 node(s) didn't match pod topology spread constraints", "SurgeWaits"),
         ("3 node(s) did not have enough free storage", "SurgeWaits"),
     ],
 )
