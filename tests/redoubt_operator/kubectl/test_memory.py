@@ -136,7 +136,7 @@ GROWING = {"dataset_growth_bytes": 5 * MIB, "dataset_growth_seconds": 1800}
     ("profiles", "finding"),
     [
         ([shard(0, 50), shard(1, 52)], ""),
-        ([shard(0, 50, **GROWING | {"dataset_growth_seconds": 30})], ""),
+        ([shard(0, 50, **GROWING | {"dataset_growth_seconds": 120})], ""),
         (
             [shard(0, 55), shard(1, 50, **GROWING)],
             "Shard 1 uses 50% of maxmemory, and will be full in about 5h.",
@@ -155,3 +155,16 @@ def test_findings_name_only_what_stands_out(profiles: list[Profile], finding: st
     found = findings_of(build_report(profiles, 10))
     found.remove("session:* holds about 100% of the data, and about 94% of its keys have no TTL.")
     assert len(found) == bool(finding) and finding in "".join(found)
+
+
+def test_a_large_slot_is_explained_by_its_largest_key() -> None:
+    large = shard(1, 20, used_memory_values=80 * MIB)
+    large.keys.append(SampledKey(b"feed", 4, 0, 7, "list", 60 * MIB, False, 1))
+    assert "keys such as feed." in "".join(findings_of(build_report([shard(0, 20), large], 10)))
+
+
+@pytest.mark.parametrize(("cpu_us", "is_hot"), [(40, False), (400_000, True)])
+def test_an_idle_shard_has_no_hot_key(cpu_us: int, is_hot: bool) -> None:
+    profile = shard(0, 20)
+    profile.hot_keys = [(b"counter", cpu_us)]
+    assert ("The key counter" in "".join(findings_of(build_report([profile], 10)))) == is_hot

@@ -1,6 +1,6 @@
 """Say in plain words what a memory report means, and what to do about it.
 
-The most urgent finding comes first. Shares of a nearly empty shard mean nothing, and are not reported.
+The most urgent finding comes first. Shares of a nearly empty or idle shard mean nothing, and are omitted.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from redoubt_operator.kubectl.memory.report import OTHER, percent
 FULL_PERCENT: Final = 90
 FORECAST_S_MAX: Final = 7 * 86_400
 NOTABLE_BYTES: Final = 1 << 20
+NOTABLE_US: Final = 10_000
 # Percentages of the cluster, of a prefix or of a shard.
 LARGE_PERCENT: Final = 25
 NO_TTL_PERCENT: Final = 50
@@ -98,7 +99,7 @@ def _keys(report: Json) -> Iterator[str]:
                 "Trim or split the key."
             )
     for key in report["busiestKeys"][:1]:
-        if key["shardPercent"] >= LARGE_PERCENT:
+        if key["shardPercent"] >= LARGE_PERCENT and key["cpuMicroseconds"] >= NOTABLE_US:
             yield (
                 f"The key {key['key']} takes {key['shardPercent']:.0f}% of the command time of shard "
                 f"{key['shard']}. Split the key, or cache its value in the clients."

@@ -24,6 +24,8 @@ SHARD_COLUMNS: Final = (
     ),
 )
 
+EMPTY: Final = '""'  # The empty key would be a blank cell.
+
 
 def memory_page(report: Json, width: int | None) -> list[Text]:
     """Render the report. `width` is the terminal's width, or None for no limit."""
@@ -72,14 +74,14 @@ def _shard_row(shard: Json) -> Row:
 def _prefix_row(row: Json) -> Row:
     size, share = format_size(row["bytes"]), f"{row['memoryPercent']:.0f}%"
     cells = (size, share, f"{row['keys']:,}", f"{row['noTtlPercent']:.0f}%")
-    return Row([*("~" * row["estimated"] + cell for cell in cells), row["prefix"]])
+    return Row([*("~" * row["estimated"] + cell for cell in cells), row["prefix"] or EMPTY])
 
 
 def _key_row(key: Json) -> Row:
-    name, ttl = key["key"] + "..." * key["truncated"], "yes" if key["hasTtl"] else "no"
+    name, ttl = (key["key"] or EMPTY) + "..." * key["truncated"], "yes" if key["hasTtl"] else "no"
     return Row([format_size(key["bytes"]), str(key["shard"]), str(key["database"]), key["type"], ttl, name])
 
 
 def _hot_row(key: Json) -> Row:
     time = f"~{key['cpuMicroseconds'] / 1000:.1f}ms"
-    return Row([time, f"~{key['shardPercent']:.0f}%", str(key["shard"]), key["key"]])
+    return Row([time, f"~{key['shardPercent']:.0f}%", str(key["shard"]), key["key"] or EMPTY])

@@ -17,7 +17,7 @@ from redoubt_operator.kubectl.memory.profile import Profile, SampledKey
 
 OTHER: Final = "(other)"
 NOTABLE_SHARE: Final = 0.01  # Of all keys' memory. Such a key gets its own row among the prefixes.
-GROWTH_S_MIN: Final = 60
+GROWTH_S_MIN: Final = 600  # A shorter history is mostly the first load of the data.
 
 
 def build_report(profiles: Sequence[Profile], rows: int) -> Json:
@@ -91,7 +91,8 @@ def _largest_slot(keys: list[SampledKey]) -> Json | None:
     if own is None:
         return None
     share = percent(_bytes(own), _bytes(keys))
-    return {"slot": own[0].slot, "shardPercent": share, "exampleKey": escaped(own[0].name), **_sums(own)}
+    example = max(own, key=lambda key: key.size_bytes * key.weight)
+    return {"slot": example.slot, "shardPercent": share, "exampleKey": escaped(example.name), **_sums(own)}
 
 
 def _prefixes(keys: list[SampledKey], rows: int) -> list[Json]:
