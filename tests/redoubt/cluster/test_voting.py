@@ -272,3 +272,13 @@ def test_a_master_that_wakes_up_before_our_vote_is_not_replaced_while_it_speaks(
     master.die()
     made.exchange()
     assert votes(copy) == 1  # the waiting request is granted once the master refuses connections
+
+
+def test_a_cleared_voter_list_excludes_no_member_that_joined_later() -> None:
+    for version, count in [(0, 1), (1, 0), (2, 1)]:
+        made = stage()
+        made.cluster.topology.voters_version = 2
+        message = request(made.peers[COPY], 4)
+        message.voters_version = version
+        made.peers[COPY].say(message)
+        assert votes(made.peers[COPY]) == count, version

@@ -173,7 +173,7 @@ class Voter:
             return "the candidate is shutting down"
         if 0 < message.roster_number < topology.synchronous.floors.get(master.shard_id, 0):
             return "the master has acknowledged writes without the candidate"
-        if topology.voters_version > message.voters_version and not self._hands_over(master, message):
+        if self._has_newer_list(message) and not self._hands_over(master, message):
             return "the candidate's voter list is outdated"
         if now_ms - master.voted_ms < self._pause_ms(candidate, master, message) and master.voted_ms:
             return "recently voted for a replica of the same master"
@@ -188,6 +188,16 @@ class Voter:
             if node is not master and held_since(node, message.config_epoch + 1) & message.slots:
                 return "a claimed slot has an owner with a higher config epoch"
         return "" if is_forced else voter_objection(self.state, master, message.offset)
+
+    def _has_newer_list(self, message: Message) -> bool:
+        """Return whether the candidate may count other voters than this node.
+
+        After a change to cluster mode, the first members keep the version of their cleared list. Later
+        members never get a list, so both kinds count the masters.
+        """
+        if self.state.config.is_cluster_mode and not self.topology.voter_ids and message.voters_version <= 0:
+            return False
+        return self.topology.voters_version > message.voters_version
 
     def _hands_over(self, master: ClusterNode, message: Message) -> bool:
         """Return whether the candidate, which may run an earlier version, is this node's switchover
