@@ -157,8 +157,12 @@ def _may_return(view: ClusterView, entry: Entry) -> bool:
 
 def _exclude(view: ClusterView, record: Record, side: frozenset[str], draft: Draft) -> list[Entry]:
     pods = named("Pod", [one.pod for one in record.entries if one.node_id in side])
-    because = f"The cluster continues without {pods}, which other members cannot reach. Check the nodes."
-    draft.actions.append(RecordEvent("Warning", "MembersExcluded", because))
+    if all(one.pod.is_terminating for one in view.servers if one.node_id in side):
+        because = f"The cluster continues without terminating {pods}."
+        draft.actions.append(RecordEvent("Normal", "MembersLeft", because))
+    else:
+        because = f"The cluster continues without {pods}, which other members cannot reach. Check the nodes."
+        draft.actions.append(RecordEvent("Warning", "MembersExcluded", because))
     epochs = {owner: shard.epoch_seen for shard in view.shards for owner in shard.owner_ids}
     return [
         replace(

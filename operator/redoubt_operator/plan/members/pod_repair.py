@@ -58,6 +58,7 @@ CERTIFICATE_HINT: Final = (
 )
 # The fixed texts of kube-scheduler, in lower case, for obstacles that a new volume does not remove.
 NO_ROOM: Final = ("insufficient ", "too many pods", "free ports", "affinity rules", "topology spread")
+CORDONED: Final = "were unschedulable"
 CREATING: Final = ("ContainerCreating", "PodInitializing")
 STUCK: Final = frozenset(
     {
@@ -173,6 +174,10 @@ def _report_stuck(view: ClusterView, shard: Shard, server: Server, draft: Draft,
         hint = "Check that kube-scheduler, or the scheduler in spec.podTemplate.schedulerName, is running."
     elif server.pod.unschedulable:
         hint = "Add node capacity, or change spec.placement, spec.resources or spec.storage."
+        if volume:
+            hint = "Check spec.storage, and that its StorageClass exists and has a working provisioner."
+        elif CORDONED in server.pod.unschedulable:
+            hint += " A cordoned node takes the Pod again after you uncordon it."
         if _may_be_pinned(shard, server):
             case = "If the volume is on a node that will not return"
             hint += f" {retirement_hint(server, master_with_all_data(shard), case)}"
@@ -351,6 +356,8 @@ def _report_unreachable(view: ClusterView, shard: Shard, server: Server, draft: 
     if is_wrong_password(server.answer):
         draft.block(_password_unknown(view, server))
         return
+    if shard.master is not None and _is_shutting_down(view, server, now_s):
+        return
     found, where = _kubelet_diagnosis(view, server)
     is_misnamed = WRONG_NAME in server.answer.reason
     draft.block(
@@ -364,6 +371,14 @@ def _report_unreachable(view: ClusterView, shard: Shard, server: Server, draft: 
             since_s=server.pod.container.started_at_s,
         )
     )
+
+
+def _is_shutting_down(view: ClusterView, server: Server, now_s: float) -> bool:
+    """Return whether a deleted Pod is within its grace period, on a node that will end it."""
+    pod = server.pod
+    if pod.deleting_since_s is None or not view.must_wait_for(server):
+        return False
+    return now_s < pod.deleting_since_s + (pod.grace_period_s or 0)
 
 
 def _kubelet_diagnosis(view: ClusterView, server: Server) -> tuple[str, str]:

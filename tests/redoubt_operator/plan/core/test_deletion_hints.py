@@ -7,6 +7,7 @@ backticks is carried out in the world, unless the hint goes on with what would b
 from __future__ import annotations
 
 import re
+from dataclasses import replace
 
 import pytest
 from hypothesis import given, settings
@@ -123,6 +124,17 @@ def test_an_unreachable_replica_of_a_serving_master_is_not_called_the_newest_cop
         world.now_s += 6.0
     evidence = hints(world)["NotAnswering"]["evidence"]
     assert evidence.endswith("demo-0-0 is the master, demo-0-1 is unreachable.")
+
+
+def test_a_terminating_replica_is_reported_only_after_its_grace_period():
+    world = running({"shards": 1, "replicasPerShard": 1})
+    host = world.hosts["demo-0-1"]
+    host.is_silent = True
+    host.pod = replace(host.pod, deleting_since_s=world.now_s, grace_period_s=30)
+    for passed_s, is_reported in [(0, False), (10, False), (25, True)]:
+        world.now_s += passed_s
+        world.reconcile()
+        assert ("NotAnswering" in hints(world)) == is_reported
 
 
 def test_hints_distinguish_a_hung_server_a_failed_node_and_a_network_fault():
