@@ -219,6 +219,7 @@ def test_data_lost_is_raised_if_the_newest_copy_lacks_a_write_of_another_member(
         elif step == "settle":
             stage.world.run(25_000)  # the master's pings advance its offset
         else:
+            stage.world.run(10)  # the reply to a write can overtake the replication stream
             is_master = step.endswith("master")
             old = next(one for one in stage.pods_of(0) if (one is stage.pod_of_master(0)) == is_master).pod
             kubernetes.delete(old.name)
