@@ -8,6 +8,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final, Literal
 
 from redoubt_operator.model.actions import RecordEvent
+from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.condition_type import Condition
 from redoubt_operator.model.conditions import CONDITIONS, Archived, Ready
 from redoubt_operator.model.container_failures import describe_termination, log_tail
@@ -112,10 +113,15 @@ def _with_hint(blocker: Blocker) -> str:
     return sentences(abridged(blocker.evidence, EVIDENCE_LENGTH_MAX), blocker.hint)
 
 
+def _kind(blocker: Blocker) -> Kind:
+    """Every update waits for its new Pods. A Pod that fails has a blocker of its own."""
+    return "Normal" if blocker.reason is BlockerReason.ROLL_WAITS else "Warning"
+
+
 def _blockers(view: ClusterView, blockers: Sequence[Blocker]) -> list[RecordEvent]:
     known = {(one.get("reason"), one.get("shard")) for one in view.seen.status.get("blockers") or ()}
     return [
-        RecordEvent("Warning", one.reason.value, _with_hint(one), one.shard)
+        RecordEvent(_kind(one), one.reason.value, _with_hint(one), one.shard)
         for one in blockers
         if (one.reason, one.shard) not in known
     ]
