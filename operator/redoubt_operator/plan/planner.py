@@ -70,7 +70,7 @@ from redoubt_operator.plan.members.volume_replacement import delete_replaced_vol
 from redoubt_operator.plan.network.address_holders import assign_addresses
 from redoubt_operator.plan.network.external_access import advertise_external_addresses
 from redoubt_operator.plan.network.sentinel import reconcile_sentinel_port
-from redoubt_operator.plan.network.services import reconcile_services
+from redoubt_operator.plan.network.services import follow_master, reconcile_services
 from redoubt_operator.plan.network.stable_addresses import advertise_stable_addresses
 from redoubt_operator.plan.network.verified_names import with_verified_names
 from redoubt_operator.plan.owned.api_errors import report_api_errors
@@ -161,7 +161,9 @@ def plan(
     reconcile_tie_breaker(
         replace(effective, failover=Failover(False)) if is_paused else effective, reported, draft
     )
-    if not is_paused:
+    if is_paused:
+        follow_master(effective, view, draft)
+    else:
         for blocker in filter(None, (too_small, step.blocker)):
             draft.block(blocker)
         if decisions := decide_users(spec, view):

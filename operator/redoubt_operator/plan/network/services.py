@@ -18,7 +18,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from redoubt_operator.model import names
-from redoubt_operator.model.actions import AssignMaster, ForceFailover, Handover
+from redoubt_operator.model.actions import ApplyObject, AssignMaster, ForceFailover, Handover
 from redoubt_operator.model.observation import ClusterMeta, Manifest, Role, Unknown
 from redoubt_operator.plan.core.draft import SOON_S, WAITING_S, Draft
 from redoubt_operator.plan.core.view import ClusterView, Server
@@ -68,6 +68,27 @@ def reconcile_services(
     )
     apply_missing(_client_service_first(view, wanted, found, draft), live, view, draft)
     reconcile_tls_routes(spec, view, staying, found, draft)
+
+
+def follow_master(spec: ClusterSpec, view: ClusterView, draft: Draft) -> None:
+    """Update only the Services that select a former master. The servers also fail over during a pause."""
+    master, live = view.shards[ONLY_SHARD].master, view.seen.services
+    if master is None or isinstance(live, Unknown):
+        return
+    serial = str(master.serial)
+    outdated = {one["metadata"]["name"] for one in live if _selected_serial(one) not in ("", serial)}
+    complete = Draft()
+    reconcile_services(spec, view, complete, ())
+    for action in complete.actions:
+        if not isinstance(action, ApplyObject):
+            continue
+        if action.manifest["metadata"]["name"] in outdated and _selected_serial(action.manifest) == serial:
+            draft.actions.append(action)
+            draft.requeue(SOON_S)
+
+
+def _selected_serial(service: Manifest) -> str:
+    return str((service["spec"].get("selector") or {}).get(names.LABEL_SERIAL, ""))
 
 
 def _client_service_first(

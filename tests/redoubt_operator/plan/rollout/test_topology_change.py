@@ -107,6 +107,19 @@ def test_a_service_turns_back_when_the_handover_did_not_succeed() -> None:
     assert leads_to(world, "demo") == member(0)
 
 
+def test_a_pause_stops_everything_but_the_services_of_the_master() -> None:
+    world = running(REPLICATED)
+    world.annotate(paused="true")
+    del world.objects["Service", "demo-replicas"]
+    assert kinds(world.reconcile(), ApplyObject) == []
+    world.delete("demo-0-0")
+    for _ in range(6):
+        world.step()
+        world.reconcile()
+    assert leads_to(world, "demo") == leads_to(world, "demo-primary") == member(1)
+    assert "demo-replicas" not in services(world) and "demo-0-0" not in world.hosts
+
+
 def test_the_services_go_to_the_successor_of_a_killed_master() -> None:
     world = running(REPLICATED)
     world.kill("demo-0-0", down_for=3)
