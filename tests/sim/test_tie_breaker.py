@@ -295,3 +295,27 @@ def test_a_healthy_cluster_does_not_wake_the_operator() -> None:
     before = pair.operator.reconciles
     pair.world.run(LONG_MS)
     assert pair.operator.reconciles == before
+
+
+def test_a_switchover_waits_for_the_readmission_of_its_target() -> None:
+    pair = Pair()
+    pair.isolate(pair.far)
+    pair.world.run_until(lambda: "Fencing" in pair.states(), LONG_MS, "the replica is excluded")
+    pair.operator.meta = replace(pair.operator.meta, annotations={"redoubt.dev/switchover": "0"})
+    pair.repair()
+    assert pair.pause_ms() <= 2 * UNINTERRUPTED_MS
+    assert pair.master_of(0) == pair.replica
+
+
+def test_a_returning_replica_is_no_witness_until_it_has_answered() -> None:
+    pair = Pair()
+    name = pair.kubernetes.find(pair.replica).pod.name
+    pair.kubernetes.hold(name)
+    pair.world.run(5_000)
+    pair.kubernetes.release(name)
+    pair.world.run_until(lambda: pair.host(pair.replica).node is not None, LONG_MS, "the replica starts")
+    pair.block(pair.near, pair.far)
+    pair.world.run(2_000)
+    pair.repair()
+    pair.wait_armed()
+    assert "MembersExcluded" not in [one.reason for one in pair.kubernetes.events]

@@ -58,6 +58,7 @@ class Draft:
     # Names of the Pods whose stable address clients cannot use yet, but soon. Never iterated.
     awaiting_address: set[str] = field(default_factory=set)
     awaiting_certificate: set[str] = field(default_factory=set)  # The same, for TLS clients only.
+    excluded_ids: frozenset[str] = frozenset()  # The members for which the tie-breaker lets nobody vote.
     can_create_pods: bool = True  # False while an object that Pods mount is foreign or unusable.
     switchover: Mapping[str, Any] | None = None  # status.lastSwitchover, if it changes.
     override: Mapping[str, Any] | None = None  # status.lastDataLossOverride, if it changes.

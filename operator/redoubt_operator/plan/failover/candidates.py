@@ -111,4 +111,7 @@ def switch_over(
     assert shard.master is not None
     if draft.awaits_address(candidate) and not draft.awaits_address(shard.master):
         return  # Clients would keep the candidate's Pod IP.
+    if candidate.node_id in draft.excluded_ids:
+        draft.requeue(WAITING_S)
+        return  # Each attempt would pause the writes until its timeout.
     draft.do(Handover(target(shard.master), candidate.node_id, because, shard.index, is_leaving), WAITING_S)

@@ -34,6 +34,7 @@ def reconcile_tie_breaker(spec: ClusterSpec, view: ClusterView, draft: Draft) ->
     else:
         _send(view, stored, draft)
         record = _next_record(spec, view, stored, draft)
+    draft.excluded_ids = stored.excluded_ids | record.excluded_ids
     if record != stored:
         draft.tie_breaker = format_record(record)
         draft.requeue(SOON_S)
@@ -108,7 +109,7 @@ def _next_record(spec: ClusterSpec, view: ClusterView, stored: Record, draft: Dr
     entries = _readmit(view, record, draft)
     # A change of witnesses would void the evidence about members that cannot confirm the change.
     if is_on and not (partition.links or partition.unreachable or fencing):
-        entries = _regroup(view, entries)
+        entries = _regroup(view, entries, draft)
     return _revised(stored, entries)
 
 
@@ -211,7 +212,13 @@ def _is_back(view: ClusterView, record: Record, server: Server) -> bool:
     return not any(frozenset((server.node_id, one.node_id)) in links for one in record.active)
 
 
-def _regroup(view: ClusterView, entries: list[Entry]) -> list[Entry]:
+def _awaits_return(server: Server, peer: Server) -> bool:
+    """Return whether a PING from a peer's downtime is unanswered, which would soon count as a broken link."""
+    node = server.knows(peer.node_id)
+    return node is not None and node.ping_sent_s > 0 and (node.is_suspected or not node.is_connected)
+
+
+def _regroup(view: ClusterView, entries: list[Entry], draft: Draft) -> list[Entry]:
     """Add the members that have joined, and assign the widest kind of domain of which there are several."""
     listed, links = {one.node_id: one for one in entries}, broken_links(view)
     members = [one for one in view.servers if one.node_id in listed and not listed[one.node_id].is_excluded]
@@ -219,7 +226,11 @@ def _regroup(view: ClusterView, entries: list[Entry]) -> list[Entry]:
         is_new = (
             server.node_id not in listed and _has_role(server) and server.is_staying and server.knows_others
         )
-        if is_new and not any(frozenset((server.node_id, one.node_id)) in links for one in members):
+        if not is_new or any(frozenset((server.node_id, one.node_id)) in links for one in members):
+            continue
+        if any(_awaits_return(one, server) or _awaits_return(server, one) for one in members):
+            draft.requeue(WATCHING_S)
+        else:
             members.append(server)
     zones, nodes = [zone_of(view, one) for one in members], [one.pod.node for one in members]
     kinds = (domains for domains in (zones, nodes) if all(domains) and len(set(domains)) > 1)
