@@ -60,10 +60,10 @@ def report_table(program: str, keys: int) -> tuple[list[str], bool]:
         ("Largest error of a prefix's share of the memory", error, ERROR_POINTS_MAX, "points"),
         ("Largest error of a prefix's share without a TTL", ttl_error, ERROR_POINTS_MAX, "points"),
     )
-    lines = [f"| {title} | {value:.1f} {unit} | {goal:g} {unit} |" for title, value, goal, unit in results]
-    lines.append(f"| A key with a tenth of a shard | {'Found' if is_found else 'Missed'} | Found |")
+    lines = [f"| {title} | {value:.1f} {unit} |" for title, value, _, unit in results]
+    lines.append(f"| A key with a tenth of a shard | {'Found' if is_found else 'Missed'} |")
     is_met = is_found and all(value <= goal for _, value, goal, _ in results)
-    return table_of("| Measure | Result | Goal |", lines), is_met
+    return table_of("| Measure | Result |", lines), is_met
 
 
 def client_of(master: Member) -> list[str]:
