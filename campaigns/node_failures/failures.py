@@ -60,7 +60,6 @@ FAILURES: Final = {
         Failure("one-way-cut", lambda faults: faults.nodes.cut_link(VICTIM, is_one_way=True)),
         Failure("stalled-disk", lambda faults: faults.nodes.stall_disk(VICTIM), needs_aof=True),
         Failure("packet-loss", lambda faults: faults.nodes.lose_packets(VICTIM, 30), SICK_MASTER_S, 35),
-        # The restart ends the ten minutes for which a sick master does not hand over again.
         Failure("power-off-with-leader", _power_off, WITHOUT_LEADER_S, 22, hits_leader=True),
         Failure(
             "slow-disk", lambda faults: faults.nodes.slow_disk(VICTIM), SICK_MASTER_S, 35, needs_aof=True

@@ -47,20 +47,26 @@ def running_cluster(profile: PodProfile, master_ports: Sequence[int] = ()) -> It
         ]
         for member in members:
             member.start()
-        shards = [Shard(members[at], members[count + at]) for at in range(count)]
-        for at, shard in enumerate(shards):
-            first, past = (len(ALL_SLOTS) * edge // count for edge in (at, at + 1))
-            _assign_slots(shard.master, ALL_SLOTS[first:past], epoch=at + 1)
-        if profile.has_cluster_bus:
-            for new, known in combinations(members, 2):
-                _introduce(new, known)
-        for shard in shards:
-            shard.attach_replica()
-        for shard in shards:
-            shard.wait_for_master()
-            shard.wait_for_replica()
-        wait_until(lambda: all(map(_is_cluster_ok, members)), "every member knows the owners of all slots")
-        yield shards
+        yield form_cluster(members)
+
+
+def form_cluster(members: Sequence[Member]) -> list[Shard]:
+    """Make the first half of these running members the masters, and the second half their replicas."""
+    count = len(members) // 2
+    shards = [Shard(members[at], members[count + at]) for at in range(count)]
+    for at, shard in enumerate(shards):
+        first, past = (len(ALL_SLOTS) * edge // count for edge in (at, at + 1))
+        _assign_slots(shard.master, ALL_SLOTS[first:past], epoch=at + 1)
+    if members[0].profile.has_cluster_bus:
+        for new, known in combinations(members, 2):
+            _introduce(new, known)
+    for shard in shards:
+        shard.attach_replica()
+    for shard in shards:
+        shard.wait_for_master()
+        shard.wait_for_replica()
+    wait_until(lambda: all(map(_is_cluster_ok, members)), "every member knows the owners of all slots")
+    return shards
 
 
 def wait_until(condition: Callable[[], object], what: str, timeout_s: float = WAIT_S_MAX) -> None:

@@ -169,6 +169,15 @@ def test_a_fault_that_follows_the_master_does_not_move_the_role_back():
     assert len(stage.masters) == 2
 
 
+def test_a_sick_member_that_gets_the_role_back_hands_over_again():
+    stage = Ward(1, "pair")
+    stage.afflict("disk", [stage.master])
+    stage.work(30_000)
+    stage.must(stage.masters[1], "REDOUBT", "HANDOVER")
+    stage.work(30_000)
+    assert (stage.masters, stage.lost()) == (stage.masters[:2] * 2, [])
+
+
 def test_a_directive_turns_the_handover_off():
     stage = Ward(1, "pair")
     stage.must(stage.master, "CONFIG", "SET", "cluster-sick-master-switchover", "no")

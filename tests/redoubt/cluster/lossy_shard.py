@@ -1,4 +1,4 @@
-"""Real servers under packet loss, a slow disk or CPU throttling, with writers. Prints the outcome as JSON.
+"""Real servers under packet loss, a slow disk or CPU throttling, with writers. Prints each shard's outcome.
 
     python -m tests.redoubt.cluster.lossy_shard master --members 3
 
@@ -24,7 +24,7 @@ from redoubt.resp.replies import OK
 from testbed.pods.client import Client, Violation
 from testbed.pods.member import Member
 from testbed.pods.profile import pod_profile
-from testbed.pods.shard import Shard, wait_until
+from testbed.pods.shard import Shard, form_cluster, wait_until
 from testbed.utilities import program
 
 FAULTS = ("master", "inbound", "outbound", "replica", "all", "throttle", "disk")
@@ -33,37 +33,43 @@ WRITERS = 4
 ISOLATED = "--isolated"
 
 
+def start_shards(stack: ExitStack, options: argparse.Namespace) -> list[list[Member]]:
+    """Return the members of each shard, the master first."""
+    fields = {"durability": {"mode": "Synchronous"}} if options.synchronous else {}
+    fields |= {"persistence": {"mode": "aof"}, "tls": {"mode": "Required"}, "storage": {"size": "1Gi"}}
+    profile = pod_profile("cluster" if options.shards > 1 else "replicated", limit_bytes=256 << 20, **fields)
+    members = []
+    for at in range(options.shards * options.members):
+        host = f"10.77.0.{at + 1}"
+        own = replace(profile, overrides={"bind-source-addr": host})
+        members.append(stack.enter_context(Member(f"server-{at}", own, host=host)))
+        members[-1].start()
+    if options.shards > 1:
+        return [list(one.members) for one in form_cluster(members)]
+    Shard(*members[:2]).form()
+    for other in members[2:]:
+        Shard(members[0], other).attach_replica()
+        Shard(members[0], other).wait_for_replica()
+    ids = [one.status()["node-id"] for one in members]
+    for one in members if len(ids) > 2 else ():
+        wait_until(lambda one=one: one.client.ask("REDOUBT", "VOTERS", 1, 0, *ids) == OK, "it has voters")
+    return [members]
+
+
 class Run:
     """One shard and its clients."""
 
-    def __init__(self, stack: ExitStack, size: int, is_synchronous: bool) -> None:
-        fields = {"durability": {"mode": "Synchronous"}} if is_synchronous else {}
-        fields |= {"persistence": {"mode": "aof"}}
-        profile = pod_profile("replicated", limit_bytes=256 << 20, tls={"mode": "Required"}, **fields)
-        self.members = []
-        for at in range(size):
-            host = f"10.77.0.{at + 1}"
-            own = replace(profile, overrides={"bind-source-addr": host})
-            self.members.append(stack.enter_context(Member(f"server-{at}", own, host=host)))
-            self.members[-1].start()
-        self.master = self.members[0]
+    def __init__(self, members: list[Member]) -> None:
+        self.members = members
+        self.master = members[0]
         self.changes_s: list[float] = []
         self.acknowledged: list[str] = []
         self.symptoms: set[str] = set()
         self.is_over = False
-        self._epoch = 1
+        self._epoch = int(self.master.status()["config-epoch"])
+        self._tag = next(f"{{{at}}}" for at in count() if self.master.client.ask("GET", at) is None)
         self._keys = count()
-        self._form()
         self.began_s = time.monotonic()
-
-    def _form(self) -> None:
-        Shard(self.master, self.members[1]).form()
-        for other in self.members[2:]:
-            Shard(self.master, other).attach_replica()
-            Shard(self.master, other).wait_for_replica()
-        ids = [one.status()["node-id"] for one in self.members]
-        for one in self.members if len(ids) > 2 else ():
-            wait_until(lambda one=one: one.client.ask("REDOUBT", "VOTERS", 1, 0, *ids) == OK, "it has voters")
 
     def repeat(self, member: Member | None, step: Callable[[Member, Client], None]) -> None:
         """Repeat a step in a thread, on one member or else on the current master."""
@@ -80,7 +86,7 @@ class Run:
         threading.Thread(target=work, daemon=True).start()
 
     def write(self, _: Member, client: Client) -> None:
-        key = f"key:{next(self._keys)}"
+        key = f"{self._tag}:{next(self._keys)}"
         client.must("SET", key, "x" * 100)
         self.acknowledged.append(key)
         time.sleep(0.01)
@@ -96,8 +102,11 @@ class Run:
         time.sleep(0.5)
 
     def outcome(self) -> dict[str, object]:
+        wait_until(
+            lambda: sum(one.status()["role"] == "master" for one in self.members) == 1, "one master remains"
+        )
         keys = list(self.acknowledged)
-        wait_until(lambda: self.master.client.ask("SET", "last", "") == OK, "the master serves")
+        wait_until(lambda: self.master.client.ask("SET", self._tag, "") == OK, "the master serves")
         self.is_over = True
         return {
             "master_changes_s": self.changes_s,
@@ -109,9 +118,9 @@ class Run:
         }
 
 
-def lose_packets(fault: str, percent: int) -> None:
-    host = "10.77.0.2" if fault == "replica" else "10.77.0.1"
-    inbound, outbound = f"ip daddr {host}", f"ip saddr {host}"
+def lose_packets(fault: str, percent: int, node: list[Member]) -> None:
+    hosts = "{ " + ", ".join(one.host for one in node) + " }"
+    inbound, outbound = f"ip daddr {hosts} ip saddr != {hosts}", f"ip saddr {hosts} ip daddr != {hosts}"
     matches = {"all": [""], "inbound": [inbound], "outbound": [outbound], "throttle": [], "disk": []}
     rules = [
         f"{one} numgen random mod 100 < {percent} drop;" for one in matches.get(fault, [inbound, outbound])
@@ -127,25 +136,29 @@ def delay_fsyncs(stack: ExitStack, member: Member) -> None:
     stack.callback(tracer.terminate)
 
 
-def hold_fault(run: Run, options: argparse.Namespace) -> None:
-    lose_packets(options.fault, options.percent)
-    run.began_s = time.monotonic()
-    while time.monotonic() - run.began_s < options.seconds and not (options.until_change and run.changes_s):
+def hold_fault(hit: list[Run], spared: list[Run], options: argparse.Namespace) -> None:
+    """The faulty node has one member of each shard: a replica if the shard is spared."""
+    node = [one.members[options.fault == "replica"] for one in hit] + [one.members[1] for one in spared]
+    lose_packets(options.fault, options.percent, node)
+    began_s = time.monotonic()
+    for run in hit:
+        run.began_s = began_s
+    while time.monotonic() - began_s < options.seconds:
+        if options.until_change and all(one.changes_s for one in hit):
+            break
         if options.fault == "throttle":
-            run.members[0].pause()
+            node[0].pause()
             time.sleep(0.4)
-            run.members[0].resume()
+            node[0].resume()
         time.sleep(0.1)
     subprocess.run([program("nft"), "delete table ip loss"], check=True)
-    wait_until(
-        lambda: sum(one.status()["role"] == "master" for one in run.members) == 1, "one master remains"
-    )
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("fault", choices=FAULTS)
     parser.add_argument("--members", type=int, default=2)
+    parser.add_argument("--shards", type=int, default=1, help="The fault hits half of the masters.")
     parser.add_argument("--percent", type=int, default=30)
     parser.add_argument("--seconds", type=int, default=60)
     parser.add_argument("--synchronous", action="store_true")
@@ -163,18 +176,20 @@ def main() -> None:
     ):
         subprocess.run([program("ip"), *words.split()], check=True)
     with ExitStack() as stack:
-        run = Run(stack, options.members, options.synchronous)
-        for member in run.members:
-            run.repeat(member, run.poll)
-        for _ in range(WRITERS):
-            run.repeat(None, run.write)
-        wait_until(lambda: len(run.acknowledged) > 100, "the clients write")
+        runs = [Run(members) for members in start_shards(stack, options)]
+        for run in runs:
+            for member in run.members:
+                run.repeat(member, run.poll)
+            for _ in range(max(WRITERS // len(runs), 1)):
+                run.repeat(None, run.write)
+        wait_until(lambda: all(len(one.acknowledged) > 100 for one in runs), "the clients write")
         if options.fault == "disk":
-            delay_fsyncs(stack, run.master)
-        hold_fault(run, options)
-        for member in run.members:
+            delay_fsyncs(stack, runs[0].master)
+        half = (len(runs) + 1) // 2
+        hold_fault(runs[:half], runs[half:], options)
+        for member in (one for run in runs for one in run.members):
             print(member.name, member.log(), file=sys.stderr)
-        print(json.dumps(run.outcome()))
+        print(json.dumps([one.outcome() for one in runs]))
 
 
 if __name__ == "__main__":

@@ -71,6 +71,9 @@ class Tally:
     def is_mostly_lossy(self) -> bool:
         return self.lossy > self.spared
 
+    def text(self) -> str:
+        return f"{self.lossy} of {self.lossy + self.spared}"
+
 
 class LossWatch:
     """The recent windows of each path."""

@@ -15,7 +15,7 @@ from typing import Final
 from redoubt.clients import pauses
 from redoubt.cluster.failover.manual_failover import ORDER_TIMEOUT_MS, ManualFailover
 from redoubt.cluster.health.disk import DiskWatch
-from redoubt.cluster.health.packet_loss import CLIENT, MEMBER, OPERATOR, LossWatch
+from redoubt.cluster.health.packet_loss import CLIENT, MEMBER, OPERATOR, LossWatch, Tally
 from redoubt.cluster.health.windows import WINDOW_MS
 from redoubt.cluster.migration.manager import Migrations
 from redoubt.cluster.model.nodes import NOFAILOVER, ClusterNode
@@ -34,13 +34,14 @@ FIT: Final = "fit"
 
 # Short-lived connections need more than one sample per window.
 ALERT_SAMPLE_MS: Final = 250
-# After a handover, a node neither takes part in another one nor is chosen by the balancer for this long.
+# After a handover, a node is no candidate for another one, or for the balancer, for this long.
 HOLD_DOWN_MS: Final = 600_000
 # Writes stay paused while the order is repeated, so that the rest of the stream can cross a lossy link.
 ORDER_MS: Final = 1_000
 ATTEMPT_MS: Final = 15_000
 # The time after a failed attempt. It doubles up to HOLD_DOWN_MS, because each attempt pauses writes.
 REST_MS_MIN: Final = 15_000
+LOG_PERIOD_MS: Final = 10_000
 PAUSE_REASON: Final = "sick master"
 
 
@@ -56,7 +57,7 @@ class SickMaster:
         self.network = LossWatch(self.state, self.topology)
         self.sickness = ""  # why this master should hand over
         self.handed_over = ""  # why this node has handed over, during the hold-down
-        self._held_until_ms = 0
+        self._held_until_ms = self._logs_again_ms = 0
         self._window_ms = self._sampled_ms = self.state.now_ms
         # The current attempt.
         self._successor: ClusterNode | None = None
@@ -122,8 +123,22 @@ class SickMaster:
         network = self.network
         if not any(network.losses_to(node).is_sustained() for node in network.partners()):
             return ""
-        is_here = network.tally(MEMBER).is_mostly_lossy() and network.tally(CLIENT).is_mostly_lossy()
-        return PACKET_LOSS if is_here else ""
+        members, clients = network.tally(MEMBER), network.tally(CLIENT)
+        self._log_loss(members, clients)
+        return PACKET_LOSS if members.is_mostly_lossy() and clients.is_mostly_lossy() else ""
+
+    def _log_loss(self, members: Tally, clients: Tally) -> None:
+        """Log the evidence, which explains why this master hands over or stays."""
+        if self.state.now_ms < self._logs_again_ms:
+            return
+        self._logs_again_ms = self.state.now_ms + LOG_PERIOD_MS
+        fitness = [self.state.replication.fitness_of(one.node_id) for one in self.topology.myself.replicas]
+        log.warning(
+            "This master keeps losing packets, to %s members and %s client hosts. Its replicas report: %s.",
+            members.text(),
+            clients.text(),
+            ", ".join([one or "nothing" for one in fitness]),
+        )
 
     def _fitness(self, master: ClusterNode) -> str:
         if self.handed_over or self.disk.strained.is_repeated() or self.state.persistence.write_error():
@@ -152,7 +167,7 @@ class SickMaster:
     # The handover.
 
     def _may_begin(self, now_ms: int) -> bool:
-        is_free = not (self.handed_over or self.manual_failover.is_in_progress)
+        is_free = not self.manual_failover.is_in_progress
         is_serving = self.topology.myself.owns_slots and not self.manual_failover.bus.is_terminating
         is_enabled = self.state.config.cluster_sick_master_switchover
         return is_enabled and is_free and is_serving and now_ms >= self._rests_until_ms
