@@ -9,6 +9,7 @@ from testbed.simulator.world import World
 from tests.marks import SLOW_MODULE
 from tests.sim.copies import Audited, on_disk
 from tests.sim.copy_schedules import NOTICE_MS, Schedule
+from tests.sim.operator_model import OperatorModel
 from tests.sim.seeds import seeds
 
 pytestmark = SLOW_MODULE
@@ -120,6 +121,24 @@ def test_a_contained_copy_is_neither_kept_nor_reported(fault, member):
     stage.strike(eu, fault, [stage.members(eu)[member]])
     stage.settle()
     assert (len(eu.kubernetes.volumes), kept(eu), eu.condition("DataLost")[0]) == (2, [], "False")
+
+
+@pytest.mark.parametrize("topology", ["Cluster", "Replicated"])
+@pytest.mark.parametrize("is_drained", [True, False])
+def test_a_switchover_that_no_operator_saw_leaves_no_kept_volume(topology, is_drained):
+    stage = Audited(count=1, is_local=True, topology=topology, **AOF)
+    eu = stage.primary
+    master = stage.members(eu)[0]
+    stage.run(NOTICE_MS)
+    eu.operator.stop()
+    if is_drained:
+        master.is_held = True
+        stage.world.terminate(master.address)
+        stage.run(8_000)
+    stage.strike(eu, "lose_node", [master])
+    eu.operator = OperatorModel(stage.world, eu.kubernetes, eu.operator.spec, 2)
+    stage.settle()
+    assert kept(eu) == ([] if is_drained else [master.pod.claim])
 
 
 @pytest.mark.parametrize("replicas", [0, 1])

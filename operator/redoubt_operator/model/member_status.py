@@ -73,6 +73,7 @@ class MemberStatus:
     diverged_in_window: str = ""  # The last file, if it has no more than a failover normally leaves behind.
     history: str = ""  # Comma-separated `stream@offset`: where each replication stream of the data ends.
     last_write: str = ""  # `stream@offset`
+    predecessor: str = ""  # The node ID of the former master, if this master has all of its writes.
     silent_replicas: int = 0  # Linked replicas that have stopped acknowledging.
     in_sync_replicas: int = -1  # Replicas that have recently confirmed the stream. -1 for an older server.
     in_sync_ids: str = ""  # Their comma-separated node IDs. An older replica does not send its ID.

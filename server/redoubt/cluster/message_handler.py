@@ -121,6 +121,7 @@ class MessageHandler(BusHandler):
             note_offset(sender, message, now_ms)
         if message.mark_flags & messages.MARK_NOTICE:
             cluster.manual_failover.notice.heard(sender, now_ms)
+        cluster.manual_failover.predecessor.heard(sender, message)
         if topology.myself.master is sender:
             cluster.manual_failover.heard_master(message, now_ms)
             revive_link(cluster.state, sender)

@@ -41,6 +41,7 @@ def ledger_of(
     }
     fields = {
         "stream": stream,
+        "source": shard.master.store if stream and shard.master else "",
         "contained": sorted(contained_stores(shard) & existing | created),
         "released": released_volumes(spec, shard),
         "unreplicated": None if is_standby(spec, view) else _unreplicated_write(spec, shard, now_s),

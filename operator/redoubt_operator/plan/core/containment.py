@@ -5,6 +5,7 @@ Every deletion (copies/guard.py) and every hint that calls a deletion harmless d
 A running member shows its own last write. For a member that is down, the status remembers that the member was
 contained in the master's current replication stream. That stays true while the stream continues, because the
 member can have received writes only from that stream. A failover or a restart of the master voids the record.
+A switchover continues the record, if the new master reports that it has every write of its predecessor.
 """
 
 from typing import Final
@@ -28,8 +29,7 @@ def contained_stores(shard: Shard) -> set[str]:
     master = _holder(shard)
     if master is None and not shard.is_empty:
         return set()
-    is_continued = shard.is_empty or shard.ledger.get("stream") == stream_of(shard)
-    stores = set(shard.ledger.get("contained") or ()) if is_continued else set()
+    stores = _recorded_stores(shard, master)
     pending = (one for one in shard.claims if one.phase == "Pending")
     stores |= {one.name for one in pending if not one.volume and not one.has_source}
     stores |= {one.store for one in shard.servers if _is_contained(shard, one, master)}
@@ -43,7 +43,7 @@ def stream_of(shard: Shard) -> str:
     master = _holder(shard)
     if master is None or master.status is None:
         return ""
-    return f"{master.node_id[:ID_LENGTH]}/{master.status.replid[:ID_LENGTH]}"
+    return _stream(master.node_id, master.status.replid)
 
 
 def diverged_files(shard: Shard, store: str) -> tuple[str, ...]:
@@ -54,6 +54,21 @@ def diverged_files(shard: Shard, store: str) -> tuple[str, ...]:
     return tuple(
         one["file"] for one in shard.kept if "file" in one and one.get("claim", one.get("pod")) == store
     )
+
+
+def _recorded_stores(shard: Shard, master: Server | None) -> set[str]:
+    """Return the stores for which the record in the status still holds."""
+    stream, stores = shard.ledger.get("stream"), set(shard.ledger.get("contained") or ())
+    if shard.is_empty or stream == stream_of(shard):
+        return stores
+    status = master.status if master else None
+    if status and status.predecessor and stream == _stream(status.predecessor, status.replid2):
+        return stores | ({shard.ledger["source"]} if "source" in shard.ledger else set())
+    return set()
+
+
+def _stream(node_id: str, replid: str) -> str:
+    return f"{node_id[:ID_LENGTH]}/{replid[:ID_LENGTH]}"
 
 
 def _holder(shard: Shard) -> Server | None:

@@ -9,6 +9,7 @@ from redoubt_operator.resource.codegen.autoscaling_schema import autoscaling_sch
 from redoubt_operator.resource.codegen.member_moves_schema import member_moves_schema
 from redoubt_operator.resource.codegen.scalar_schemas import number, text
 from redoubt_operator.resource.codegen.sites_schema import sites_status_schema
+from redoubt_operator.resource.codegen.tie_breaker_schema import tie_breaker_schema
 
 Schema = dict[str, Any]
 
@@ -58,7 +59,7 @@ def status_schema() -> Schema:
             "autoscaling": autoscaling_schema(),
             "cache": _cache_schema(),
             "sites": sites_status_schema(),
-            "tieBreaker": _tie_breaker_schema(),
+            "tieBreaker": tie_breaker_schema(),
             "externalAddress": text(
                 "`HOST:PORT` seed address for external clients. Present only with `spec.expose`."
             ),
@@ -102,14 +103,6 @@ def status_schema() -> Schema:
             "lastDataLossOverride": _last_override_schema(),
         }
     )
-
-
-def _tie_breaker_schema() -> Schema:
-    return {
-        "type": "object",
-        "description": "Failure domain and lease state of each member.",
-        "x-kubernetes-preserve-unknown-fields": True,
-    }
 
 
 def _remark_schemas() -> Schema:
@@ -486,6 +479,7 @@ def _ledger_schema() -> Schema:
     }
     properties = {
         "stream": text("The master's current replication stream."),
+        "source": text("Volume of that master, or its Pod if it has no volume."),
         "contained": listed("Volumes, or Pods without a volume, whose data that stream contains."),
         "released": listed("Retired volumes that have no writes of their own."),
         "unreplicated": {

@@ -117,6 +117,7 @@ def status_pairs(cluster: Cluster, now_ms: int) -> list[tuple[str, str | int]]:
         ("needs", role.needs()),
         ("diverged", replication.diverged),
         *replication.copy_status(),
+        ("predecessor", cluster.manual_failover.predecessor.node_id()),
         ("may-be-stale", int(master is not None and may_be_stale(cluster.state, master))),
         ("exports", cluster.migrations.active_exports()),
         ("imports", cluster.migrations.active_imports()),

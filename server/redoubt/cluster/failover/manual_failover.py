@@ -24,6 +24,7 @@ from redoubt.cluster.bus.transport import Bus
 from redoubt.cluster.failover.claims import SlotClaims
 from redoubt.cluster.failover.election import ASKING, Election
 from redoubt.cluster.failover.notice import Notice
+from redoubt.cluster.failover.predecessor import Predecessor
 from redoubt.cluster.model.nodes import ClusterNode
 from redoubt.cluster.model.topology import Topology
 from redoubt.cluster.wire import messages
@@ -59,6 +60,7 @@ class ManualFailover:
         self.claims = claims
         self.election = election
         self.notice = Notice(state.config, topology, gossip)
+        self.predecessor = Predecessor(state, topology)
         self.deadline_ms = 0  # 0 if no failover is in progress
         # On the master: the replica that will take over.
         self.successor: ClusterNode | None = None
@@ -151,6 +153,7 @@ class ManualFailover:
 
     def _take_offset(self, message: Message, now_ms: int) -> None:
         self.final_offset = message.offset
+        self.predecessor.expect(self.topology.myself.master)
         self.check_offset(now_ms)
 
     def check_offset(self, now_ms: int) -> None:

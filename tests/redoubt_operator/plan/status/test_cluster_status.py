@@ -75,7 +75,7 @@ def test_the_status_of_a_running_cluster():
         "state": "Serving",
         "slots": "5461-10921",
         "master": "demo-1-0",
-        "copies": {"stream": "id-009/", "contained": ["demo-1-1"]},
+        "copies": {"stream": "id-009/", "source": "demo-1-0", "contained": ["demo-1-1"]},
         "members": [
             {
                 "pod": "demo-1-0",
