@@ -1,7 +1,8 @@
 """The `command` decorator, the command table and command lookup.
 
-    @command("GET", "key", group=STRING, flags=READONLY | FAST, key_flags=RO | ACCESS, since="1.0.0",
-             complexity="O(1)", summary="Read the string stored at a key.")
+    @command("GET", "key", group=STRING, flags=READONLY | FAST, key_flags=RO | ACCESS,
+             memory=Memory.BOUNDED, since="1.0.0", complexity="O(1)",
+             summary="Read the string stored at a key.")
     def get(ctx: Session, argv: list[bytes]) -> Reply: ...
 
 The declaration is the only source of a command's arity, key positions, ACL categories, gates, COMMAND replies
@@ -20,8 +21,43 @@ from collections.abc import Callable
 from typing import Any, Final, TypeVar
 
 from redoubt.command_table import gates as gate
-from redoubt.command_table import keyspecs, memory_use, renaming, replica_guard, usage
+from redoubt.command_table import keyspecs, renaming, replica_guard, usage
 from redoubt.command_table.built_in_modules import VECTOR_SET_MODULE, module_of
+from redoubt.command_table.command_flags import (
+    ADMIN,
+    ALLOW_BUSY,
+    ASKING,
+    BLOCKING,
+    DENYOOM,
+    DRAINS,
+    ENQUEUES,
+    FAST,
+    FLAG_NAMES,
+    LOADING,
+    MAY_REPLICATE,
+    MODULE,
+    MOVABLE_KEYS,
+    NEEDS_ROLE,
+    NO_ASYNC_LOADING,
+    NO_AUTH,
+    NO_MANDATORY_KEYS,
+    NO_MULTI,
+    NOSCRIPT,
+    POPS,
+    PUBSUB,
+    READONLY,
+    ROUTED_BY_CURSOR,
+    SKIP_MONITOR,
+    SKIP_SLOWLOG,
+    STALE,
+    STOPS_ON_DISK_ERROR,
+    SUBSCRIBED,
+    TOUCHES_ARBITRARY_KEYS,
+    UNQUEUED,
+    WRITE,
+    gates_of_flags,
+    with_implied_categories,
+)
 from redoubt.command_table.documentation import ENCODED_REPLIES, Documentation
 from redoubt.command_table.keyspecs import (
     ACCESS,
@@ -37,7 +73,8 @@ from redoubt.command_table.keyspecs import (
     VARIABLE_FLAGS,
     KeySpec,
 )
-from redoubt.command_table.type_catalog import acl_categories, acl_category_of
+from redoubt.command_table.memory_use import Memory
+from redoubt.command_table.type_catalog import acl_category_of
 from redoubt.command_table.unknown import QUOTED_BYTES_MAX, unknown_command, unknown_subcommand
 from redoubt.resp.replies import CommandError, ErrorReply, Reply, SimpleString
 
@@ -56,6 +93,7 @@ __all__ = [
     "DELETE",
     "DENYOOM",
     "DRAINS",
+    "ENQUEUES",
     "FAST",
     "FLAG_NAMES",
     "GENERIC",
@@ -122,47 +160,6 @@ __all__ = [
     "wrong_subcommand_arity",
 ]
 
-# Redis's command flags, in Redis's order. FLAG_NAMES has their names in COMMAND INFO.
-WRITE: Final = 1 << 0
-READONLY: Final = 1 << 1
-DENYOOM: Final = 1 << 2
-MODULE: Final = 1 << 3
-ADMIN: Final = 1 << 4
-PUBSUB: Final = 1 << 5
-NOSCRIPT: Final = 1 << 6
-BLOCKING: Final = 1 << 7
-LOADING: Final = 1 << 8
-STALE: Final = 1 << 9
-SKIP_MONITOR: Final = 1 << 10
-SKIP_SLOWLOG: Final = 1 << 11
-ASKING: Final = 1 << 12
-FAST: Final = 1 << 13
-NO_AUTH: Final = 1 << 14
-MAY_REPLICATE: Final = 1 << 15
-NO_ASYNC_LOADING: Final = 1 << 16
-NO_MULTI: Final = 1 << 17
-MOVABLE_KEYS: Final = 1 << 18
-ALLOW_BUSY: Final = 1 << 19
-NO_MANDATORY_KEYS: Final = 1 << 20
-TOUCHES_ARBITRARY_KEYS: Final = 1 << 21
-# Redoubt's own flags, which COMMAND INFO does not show.
-NEEDS_ROLE: Final = 1 << 24  # accesses no data, but is rejected until a managed node has a role
-UNQUEUED: Final = 1 << 25  # runs immediately inside MULTI: EXEC, DISCARD, MULTI, WATCH, QUIT, RESET
-SUBSCRIBED: Final = 1 << 26  # allowed for a RESP2 client in subscriber mode
-STOPS_ON_DISK_ERROR: Final = 1 << 27  # rejected like a write after a failed save, so PING shows the error
-ROUTED_BY_CURSOR: Final = 1 << 28  # the first argument is routed like a key, unless it is the cursor 0
-POPS: Final = 1 << 29  # takes an element for the client, so a departed client must not run it late
-DRAINS: Final = 1 << 30  # DENYOOM, but a consumer needs it to free memory, so it may exceed maxmemory
-
-FLAG_NAMES: Final = {
-    WRITE: "write", READONLY: "readonly", DENYOOM: "denyoom", MODULE: "module", ADMIN: "admin",
-    PUBSUB: "pubsub", NOSCRIPT: "noscript", BLOCKING: "blocking", LOADING: "loading", STALE: "stale",
-    SKIP_MONITOR: "skip_monitor", SKIP_SLOWLOG: "skip_slowlog", ASKING: "asking", FAST: "fast",
-    NO_AUTH: "no_auth", NO_ASYNC_LOADING: "no_async_loading",
-    NO_MULTI: "no_multi", MOVABLE_KEYS: "movablekeys", ALLOW_BUSY: "allow_busy",
-    NO_MANDATORY_KEYS: "no_mandatory_keys", TOUCHES_ARBITRARY_KEYS: "touches_arbitrary_keys",
-}  # fmt: skip
-
 # Command groups, as in COMMAND DOCS.
 GENERIC: Final = "generic"
 STRING: Final = "string"
@@ -228,6 +225,7 @@ class Row:
         # Whether the work grows with the data. If so, `redoubt.dispatch.slow_commands` times every call.
         self.is_timed = False
         self.first_calls_left = FIRST_CALLS_TIMED
+        self.memory = Memory.BOUNDED
         # Whether the handler may be stopped at any allocation. See `redoubt.dispatch.memory_guard`.
         self.is_stoppable = False
         self.arity = 0
@@ -314,6 +312,7 @@ def command(
     group: str,
     flags: int = 0,
     key_flags: int | tuple[int, ...] = 0,
+    memory: Memory,
     since: str,
     complexity: str,
     summary: str,
@@ -328,6 +327,7 @@ def command(
 
     - line: the usage line without the name.
     - key_flags: how the command accesses its keys. Give one value, or one for each key argument.
+    - memory: how the command stays below the hard memory limit.
     - arity, key_specs: needed only if Redis's values differ from those derived from the usage line.
     - categories: replaces the group's ACL category. Read, write, fast, slow and admin follow from `flags`.
     - find_keys: needed only if the key specifications cannot find all keys.
@@ -342,6 +342,7 @@ def command(
         row.find_keys = find_keys
         row.find_flags = find_flags
         row.tips = tips
+        row.memory = memory
         _complete(row, arity or usage.arity(arguments, words), categories)
         _insert(name, row)
         return function
@@ -376,6 +377,7 @@ def _declare_help(name: str, group: str, categories: tuple[str, ...] | None) -> 
         f"{name} HELP",
         group=group,
         flags=LOADING | STALE,
+        memory=Memory.BOUNDED,
         since="5.0.0",
         complexity="O(1)",
         summary="List the subcommands and their arguments.",
@@ -409,10 +411,10 @@ def _complete(row: Row, arity: int, categories: tuple[str, ...] | None) -> None:
     row.gates = _gates(row)
     complexity = row.documentation.complexity
     row.is_timed = not row.flags & FAST and (not complexity.startswith("O(1)") or "O(N" in complexity)
-    row.is_stoppable = memory_use.is_stoppable(row.name, row.documentation.group, row.flags & READONLY != 0)
+    row.is_stoppable = row.memory in (Memory.READS, Memory.BUILDS)
     group_category = _CATEGORIES.get(row.documentation.group) or acl_category_of(row.documentation.group)
     chosen = set(categories if categories is not None else (group_category,) if group_category else ())
-    row.categories = _with_implied_categories(row.flags, chosen)
+    row.categories = with_implied_categories(row.flags, chosen)
 
 
 def _set_legacy_range(row: Row) -> None:
@@ -442,7 +444,9 @@ def _set_legacy_range(row: Row) -> None:
 def _gates(row: Row) -> int:
     """Return the gates that apply to a command."""
     flags = row.flags
-    gates = gate.GATES_OF_EVERY_COMMAND | gates_of_flags(flags) | memory_use.gates_of(row.name)
+    gates = gate.GATES_OF_EVERY_COMMAND | gates_of_flags(flags)
+    if row.memory is Memory.ACCUMULATES:
+        gates |= gate.GATE_OVERFULL
     if not flags & NO_AUTH:
         gates |= gate.GATE_AUTH | gate.GATE_ACL
     if not flags & UNQUEUED or row.name == "exec":
@@ -470,34 +474,6 @@ def _gates(row: Row) -> int:
     if not flags & (SKIP_MONITOR | ADMIN):
         gates |= gate.MONITORED
     return gates
-
-
-def gates_of_flags(flags: int) -> int:
-    """Return the server-wide gates that apply to a command with these flags."""
-    gates = 0
-    if flags & DENYOOM:
-        gates |= gate.GATE_MEMORY
-    if flags & WRITE:
-        gates |= gate.GATE_REPLICA | gate.GATE_MIN_REPLICAS | gate.GATE_DISK | gate.GATE_HELD
-    if not flags & STALE:
-        gates |= gate.GATE_STALE
-    return gates
-
-
-def _with_implied_categories(flags: int, chosen: set[str]) -> list[str]:
-    """Add the ACL categories that the flags imply, and return all categories in Redis's order."""
-    if flags & WRITE:
-        chosen.add("write")
-    if flags & READONLY and "scripting" not in chosen:
-        chosen.add("read")
-    if flags & ADMIN:
-        chosen |= {"admin", "dangerous"}
-    if flags & PUBSUB:
-        chosen.add("pubsub")
-    if flags & BLOCKING:
-        chosen.add("blocking")
-    chosen.add("fast" if flags & FAST else "slow")
-    return [category for category in acl_categories() if category in chosen]
 
 
 def rename(names: dict[str, str]) -> None:

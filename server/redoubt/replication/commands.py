@@ -28,6 +28,7 @@ from redoubt.command_table.declare import (
     command,
 )
 from redoubt.command_table.gates import GATE_LOADING
+from redoubt.command_table.memory_use import Memory
 from redoubt.command_table.replica_guard import NEEDS_MODULES
 from redoubt.commands.arguments import SYNTAX_ERROR, Arguments, integer
 from redoubt.commands.timeouts import deadline_of_ms
@@ -99,6 +100,7 @@ def replication_of(state: ServerState) -> Replication:
     "<host port | NO ONE>",
     group=SERVER,
     flags=ADMIN | NOSCRIPT | STALE | NO_ASYNC_LOADING,
+    memory=Memory.BOUNDED,
     since="5.0.0",
     complexity="O(1)",
     summary="Replicate from another server, or become a master with NO ONE.",
@@ -139,6 +141,7 @@ def replicaof(ctx: Session, argv: list[bytes]) -> Reply:
     "<host port | NO ONE>",
     group=SERVER,
     flags=ADMIN | NOSCRIPT | STALE | NO_ASYNC_LOADING,
+    memory=Memory.BOUNDED,
     since="1.0.0",
     complexity="O(1)",
     summary="Replicate from another server (older name of REPLICAOF).",
@@ -151,6 +154,7 @@ def slaveof(ctx: Session, argv: list[bytes]) -> Reply:
     "ROLE",
     group=SERVER,
     flags=NOSCRIPT | LOADING | STALE | FAST,
+    memory=Memory.BOUNDED,
     since="2.8.12",
     complexity="O(1)",
     summary="Return the replication role and offset.",
@@ -183,6 +187,7 @@ def role_stage(link: MasterLink) -> bytes:
     "numreplicas timeout:integer",
     group=GENERIC,
     flags=BLOCKING,
+    memory=Memory.BOUNDED,
     since="3.0.0",
     complexity="O(1)",
     categories=("connection",),
@@ -207,6 +212,7 @@ def wait(ctx: Session, argv: list[bytes]) -> Reply:
     "numlocal numreplicas timeout:integer",
     group=GENERIC,
     flags=BLOCKING,
+    memory=Memory.BOUNDED,
     since="7.2.0",
     complexity="O(1)",
     categories=("connection",),
@@ -237,6 +243,7 @@ def waitaof(ctx: Session, argv: list[bytes]) -> Reply:
     "[TO host port [FORCE]] [ABORT] [TIMEOUT milliseconds]",
     group=SERVER,
     flags=ADMIN | NOSCRIPT | STALE,
+    memory=Memory.BOUNDED,
     since="6.2.0",
     complexity="O(1)",
     summary="Pause writes and switch over to a replica once it has caught up.",
@@ -302,6 +309,7 @@ def _failover_target(replication: Replication, address: tuple[str, int]) -> Peer
     "[argument [argument ...]]",
     group=SERVER,
     flags=ADMIN | NOSCRIPT | LOADING | STALE | ALLOW_BUSY,
+    memory=Memory.BOUNDED,
     since="3.0.0",
     complexity="O(1)",
     summary="Configure a replication link or acknowledge an offset (internal).",
@@ -431,6 +439,7 @@ def _set_option(ctx: Session, replication: Replication, option: bytes, value: by
     "PSYNC",
     "replicationid offset",
     group=SERVER,
+    memory=Memory.BOUNDED,
     since="2.8.0",
     complexity="O(1)",
     flags=ADMIN | NOSCRIPT | NO_ASYNC_LOADING | NO_MULTI | NEEDS_ROLE,
@@ -494,6 +503,7 @@ def _take_over(ctx: Session, replid: bytes) -> None:
     "SYNC",
     group=SERVER,
     flags=ADMIN | NOSCRIPT | NO_ASYNC_LOADING | NO_MULTI | NEEDS_ROLE,
+    memory=Memory.BOUNDED,
     since="1.0.0",
     complexity="O(N) for N keys",
     summary="Start replication with a full sync (internal, older form of PSYNC).",

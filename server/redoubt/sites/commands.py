@@ -8,6 +8,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from redoubt.command_table.declare import ADMIN, CLUSTER, LOADING, NO_MULTI, NOSCRIPT, STALE, command
+from redoubt.command_table.memory_use import Memory
 from redoubt.commands.arguments import integer
 from redoubt.resp.replies import OK, CommandError, Reply
 from redoubt.sites.loader import running_service
@@ -24,6 +25,7 @@ FLAGS: Final = ADMIN | NOSCRIPT | NO_MULTI | LOADING | STALE
     "hello",
     group=CLUSTER,
     flags=FLAGS,
+    memory=Memory.BOUNDED,
     since="7.2.0",
     complexity="O(N) where N is the number of shards",
     summary="Begin a link from another site (internal).",
@@ -37,6 +39,7 @@ def hello(ctx: Session, argv: list[bytes]) -> Reply:
     "site-epoch",
     group=CLUSTER,
     flags=FLAGS,
+    memory=Memory.BOUNDED,
     since="7.2.0",
     complexity="O(1)",
     summary="Make this site the primary without the old primary, which can lose its latest writes.",
@@ -51,6 +54,7 @@ def promote(ctx: Session, argv: list[bytes]) -> Reply:
     "",
     group=CLUSTER,
     flags=FLAGS,
+    memory=Memory.BOUNDED,
     since="7.2.0",
     complexity="O(1)",
     summary="Let the primary site replace data that this master has refused to give up.",
@@ -65,6 +69,7 @@ def resync(ctx: Session, argv: list[bytes]) -> Reply:
     "",
     group=CLUSTER,
     flags=FLAGS,
+    memory=Memory.BOUNDED,
     since="7.2.0",
     complexity="O(1)",
     summary="Leave the group of sites, and keep the data.",

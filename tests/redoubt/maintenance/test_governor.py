@@ -4,8 +4,8 @@ from random import Random
 
 import pytest
 
-from redoubt.command_table.declare import all_rows
-from redoubt.command_table.memory_use import ACCUMULATING, BUILDERS
+from redoubt.command_table.declare import DENYOOM, READONLY, WRITE, all_rows
+from redoubt.command_table.memory_use import Memory
 from redoubt.data.keyspace.memory import used_memory
 from redoubt.data.keyspace.snapshot_cursor import SnapshotCursor
 from redoubt.data.native.memory import heap
@@ -399,8 +399,13 @@ def test_a_script_cannot_allocate_more_than_the_process_has_left():
     assert client.ask("EVAL", "return #string.rep('x', 2e7)", 0) == 2 * 10**7
 
 
+def test_the_declared_memory_use_of_each_command_agrees_with_its_flags():
+    required = {Memory.READS: READONLY, Memory.STORES: DENYOOM, Memory.BUILDS: WRITE | DENYOOM}
+    assert [row.name for row in all_rows() if required.get(row.memory, 0) & ~row.flags] == []
+    assert [row.name for row in all_rows() if row.memory is Memory.BOUNDED and row.flags & DENYOOM] == []
+
+
 def test_commands_that_accumulate_memory_are_refused_only_as_a_last_resort():
-    assert {row.name for row in all_rows()} >= ACCUMULATING | BUILDERS
     harness, process, client = server("--maxmemory", "1")
     process.fixed = LEVELS.writes
     harness.advance(200)

@@ -24,6 +24,7 @@ from redoubt.command_table.declare import (
     command,
     table_changed,
 )
+from redoubt.command_table.memory_use import Memory
 from redoubt.command_table.type_catalog import TypeInfo
 from redoubt.commands.lookup import WRONG_TYPE, read
 from redoubt.data.keyspace.database import Keyspace
@@ -210,7 +211,10 @@ def installed() -> Iterator[TapeType]:
     try:
         for name, line, flags, use, handler in COMMANDS:
             texts = {"since": "1.0.0", "complexity": "O(N)", "summary": "Test a new type."}
-            command(name, line, group=INFO.command_group, flags=flags, key_flags=use, **texts)(handler)
+            memory = Memory.READS if flags & READONLY else Memory.STORES
+            command(name, line, group=INFO.command_group, flags=flags, key_flags=use, memory=memory, **texts)(
+                handler
+            )
         yield tape_type
     finally:
         unregister(tape_type)

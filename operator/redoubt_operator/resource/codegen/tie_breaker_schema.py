@@ -10,6 +10,7 @@ from redoubt_operator.resource.codegen.scalar_schemas import number, text
 
 
 def tie_breaker_schema() -> dict[str, Any]:
+    """Return the schema of the operator's record."""
     member = {
         "nodeId": text("Cluster node ID of the member."),
         "pod": text("Name of the Pod."),

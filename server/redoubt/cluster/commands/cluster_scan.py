@@ -17,6 +17,7 @@ from redoubt.cluster.commands.admin import slot_of
 from redoubt.cluster.commands.inspection import cluster_of, keyspace_by_slot
 from redoubt.cluster.slots import SLOTS, key_slot, mask_of
 from redoubt.command_table.declare import CLUSTER, NOT_KEY, READONLY, ROUTED_BY_CURSOR, KeySpec, command
+from redoubt.command_table.memory_use import Memory
 from redoubt.command_table.type_catalog import CATALOG
 from redoubt.commands.arguments import Arguments
 from redoubt.commands.keys.iteration import ScanOptions, parse_scan_option, selected_keys
@@ -41,6 +42,7 @@ _BASE_TAG: Final = b"hhhhhh"
     "cursor:string [MATCH pattern] [COUNT count] [TYPE type] [SLOT slot:integer]",
     group=CLUSTER,
     flags=READONLY | ROUTED_BY_CURSOR,
+    memory=Memory.READS,
     since="9.1.0",
     complexity="O(1) per call, O(N) for a whole iteration over N keys",
     summary="Iterate over the keys of all shards with a cursor.",

@@ -38,10 +38,12 @@ from redoubt.command_table.declare import (
     container,
 )
 from redoubt.command_table.gates import GATE_BUSY, GATE_DISK
+from redoubt.command_table.memory_use import Memory
 from redoubt.commands.arguments import SYNTAX_ERROR, integer
 from redoubt.data.keyspace.memory import used_memory
 from redoubt.dispatch.write_probe import write_refusal
 from redoubt.resp.replies import NO_REPLY, OK, CommandError, ErrorReply, MapReply, Reply, SimpleString
+from redoubt.state.server import ServerState
 
 if TYPE_CHECKING:
     from redoubt.state.server import Session
@@ -65,6 +67,7 @@ container("REDOUBT", group=CLUSTER, since="7.2.0", summary="Manage node roles in
     "",
     group=CLUSTER,
     flags=ADMIN | LOADING | STALE | ALLOW_BUSY,
+    memory=Memory.BOUNDED,
     since="7.2.0",
     complexity="O(1)",
     summary="Return this node's phase, role and replication state.",
@@ -122,10 +125,7 @@ def status_pairs(cluster: Cluster, now_ms: int) -> list[tuple[str, str | int]]:
         ("exports", cluster.migrations.active_exports()),
         ("imports", cluster.migrations.active_imports()),
         ("cluster-ok", int(cluster.availability.is_ok)),
-        ("write-error", cluster.state.persistence.write_error()),
-        ("write-refusal", write_refusal(cluster.state)),
-        ("disk-refuses-writes", int(cluster.state.gates & GATE_DISK != 0)),
-        ("disk-free-bytes", cluster.state.process.disk_free_bytes()),
+        *_write_status(cluster.state),
         ("certificate", cluster.state.process.certificate_fingerprint()),
         ("dataset-bytes", used_memory(cluster.state.keyspaces)),
         ("busy", int(cluster.state.gates & GATE_BUSY != 0)),
@@ -146,6 +146,15 @@ def status_pairs(cluster: Cluster, now_ms: int) -> list[tuple[str, str | int]]:
     ]
 
 
+def _write_status(state: ServerState) -> list[tuple[str, str | int]]:
+    return [
+        ("write-error", state.persistence.write_error()),
+        ("write-refusal", write_refusal(state)),
+        ("disk-refuses-writes", int(state.gates & GATE_DISK != 0)),
+        ("disk-free-bytes", state.process.disk_free_bytes()),
+    ]
+
+
 def _value(value: str | int) -> Reply:
     return value if isinstance(value, int) else value.encode()
 
@@ -155,6 +164,7 @@ def _value(value: str | int) -> Reply:
     "",
     group=CLUSTER,
     flags=ADMIN | LOADING | STALE,
+    memory=Memory.BOUNDED,
     since="8.8.0",
     complexity="O(N) where N is the total number of slots",
     summary="Return the recently used slots of this shard, each followed by its commands per minute.",
@@ -174,6 +184,7 @@ def slot_load(ctx: Session, argv: list[bytes]) -> Reply:
     "",
     group=CLUSTER,
     flags=NO_AUTH | NOSCRIPT | LOADING | STALE | FAST | ALLOW_BUSY,
+    memory=Memory.BOUNDED,
     since="7.2.0",
     complexity="O(1)",
     summary="Disable the startup delay of rejected logins for this connection.",
@@ -189,6 +200,7 @@ def nowait(ctx: Session, argv: list[bytes]) -> Reply:
     "",
     group=CLUSTER,
     flags=NO_AUTH | NOSCRIPT | LOADING | STALE | FAST | ALLOW_BUSY,
+    memory=Memory.BOUNDED,
     since="7.2.0",
     complexity="O(1)",
     summary="Ask for a reserved connection if the server is at maxclients. Must be the first command.",
@@ -207,6 +219,7 @@ def reserve(ctx: Session, argv: list[bytes]) -> Reply:
     "<MASTER | REPLICA> config-epoch lease-transitions [node-id] [FORCE-NEWEST] [TIE-BREAK version]",
     group=CLUSTER,
     flags=ADMIN | STALE,
+    memory=Memory.BOUNDED,
     since="7.2.0",
     complexity="O(N) where N is the number of nodes",
     summary="Assign a role to this node, unless the node knows a newer config epoch.",
@@ -242,6 +255,7 @@ def role(ctx: Session, argv: list[bytes]) -> Reply:
     "",
     group=CLUSTER,
     flags=ADMIN | NOSCRIPT | STALE,
+    memory=Memory.BOUNDED,
     since="7.2.0",
     complexity="O(1)",
     summary="Let this node lead a synchronous shard although it may lack acknowledged writes.",
@@ -258,6 +272,7 @@ def accept_data_loss(ctx: Session, argv: list[bytes]) -> Reply:
     "lease-transitions",
     group=CLUSTER,
     flags=ADMIN | LOADING | STALE,
+    memory=Memory.BOUNDED,
     since="7.2.0",
     complexity="O(1)",
     summary="Reject commands from previous operator leaders.",
@@ -281,6 +296,7 @@ def lease(ctx: Session, argv: list[bytes]) -> Reply:
     "version lease-transitions [node-id [node-id ...]]",
     group=CLUSTER,
     flags=ADMIN | STALE,
+    memory=Memory.BOUNDED,
     since="7.2.0",
     complexity="O(N) where N is the number of voters",
     summary="Set the nodes that elect the master of a single shard.",
@@ -307,6 +323,7 @@ def voters(ctx: Session, argv: list[bytes]) -> Reply:
     "version lease-transitions [node-id [node-id ...]] [EXCLUDE node-id [node-id ...]]",
     group=CLUSTER,
     flags=ADMIN | NOSCRIPT | LOADING | STALE,
+    memory=Memory.BOUNDED,
     since="7.2.0",
     complexity="O(N) where N is the number of nodes",
     summary="Set the nodes that renew this node's lease, and the nodes whose leases it revokes.",
@@ -346,6 +363,7 @@ def _peer_ids(cluster: Cluster, words: list[bytes]) -> list[str]:
     "",
     group=CLUSTER,
     flags=ADMIN | NOSCRIPT | LOADING | STALE | NO_MULTI | ALLOW_BUSY,
+    memory=Memory.BOUNDED,
     since="7.2.0",
     complexity="O(1)",
     summary="Request a push message whenever this node's role or its reachable peers change.",
@@ -360,6 +378,7 @@ def notify(ctx: Session, argv: list[bytes]) -> Reply:
     "master-id [TIE-BREAK version]",
     group=CLUSTER,
     flags=CHANGES,
+    memory=Memory.BOUNDED,
     since="7.2.0",
     complexity="O(1)",
     summary="Force a failover if this replica's master is still the given node.",
@@ -380,6 +399,7 @@ def conditional_failover(ctx: Session, argv: list[bytes]) -> Reply:
     "[node-id [LEAVING]]",
     group=CLUSTER,
     flags=ADMIN | NOSCRIPT | STALE | NO_MULTI,
+    memory=Memory.BOUNDED,
     since="7.2.0",
     complexity="O(1)",
     summary="Switch over to the best replica or to the given replica.",
@@ -413,6 +433,7 @@ def handover(ctx: Session, argv: list[bytes]) -> Reply:
     "file",
     group=CLUSTER,
     flags=ADMIN | NOSCRIPT | STALE | NO_MULTI,
+    memory=Memory.BOUNDED,
     since="7.2.0",
     complexity="O(1)",
     summary="Delete a diverged file.",

@@ -30,6 +30,7 @@ from redoubt.cluster.model.slot_grants import SlotGrant
 from redoubt.cluster.slots import SlotRange, mask_of_ranges
 from redoubt.command_table.declare import ADMIN, CLUSTER, NO_ASYNC_LOADING, NO_MULTI, NOSCRIPT, STALE, command
 from redoubt.command_table.gates import GATE_LOADING
+from redoubt.command_table.memory_use import Memory
 from redoubt.command_table.tips import NONDETERMINISTIC
 from redoubt.commands.arguments import SYNTAX_ERROR, integer
 from redoubt.hooks.synchronous import AWAITS_ALL
@@ -48,6 +49,7 @@ NOT_MASTER: Final = b"ERR Slot migration can only be used on primary nodes."
     "(SLOTSRANGE (start-slot:integer end-slot:integer)... NODE node-id)...",
     group=CLUSTER,
     flags=ADMIN | STALE | NO_ASYNC_LOADING,
+    memory=Memory.BOUNDED,
     since="7.2.0",
     arity=-6,
     complexity="O(N) where N is the total number of the slots between the ranges",
@@ -169,6 +171,7 @@ def _target(cluster: Cluster, word: bytes) -> str:
     "CLUSTER GETSLOTMIGRATIONS",
     group=CLUSTER,
     flags=STALE,
+    memory=Memory.BOUNDED,
     since="7.2.0",
     complexity="O(N) where N is the number of migrations, finished ones included",
     summary="List this node's active and finished slot migrations.",
@@ -182,6 +185,7 @@ def getslotmigrations(ctx: Session, argv: list[bytes]) -> Reply:
     "CLUSTER CANCELSLOTMIGRATIONS",
     group=CLUSTER,
     flags=ADMIN | STALE | NO_ASYNC_LOADING,
+    memory=Memory.BOUNDED,
     since="7.2.0",
     complexity="O(N) where N is the number of migrations",
     summary="Cancel this node's outgoing slot migrations.",
@@ -198,6 +202,7 @@ def cancelslotmigrations(ctx: Session, argv: list[bytes]) -> Reply:
     "CLUSTER SYNCSLOTS",
     "subcommand [argument [argument ...]]",
     group=CLUSTER,
+    memory=Memory.BOUNDED,
     since="7.2.0",
     flags=ADMIN | NOSCRIPT | STALE | NO_ASYNC_LOADING | NO_MULTI,
     arity=-3,

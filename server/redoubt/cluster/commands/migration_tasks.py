@@ -17,6 +17,7 @@ from redoubt.cluster.commands.migration import refuse_unable
 from redoubt.cluster.migration.job import CANCELLED, EXPORT, SUCCESS, MigrationJob
 from redoubt.cluster.slots import lowest_slot
 from redoubt.command_table.declare import CLUSTER, WRONG_ARITY, command
+from redoubt.command_table.memory_use import Memory
 from redoubt.resp.replies import CommandError, MapReply, Reply
 
 if TYPE_CHECKING:
@@ -33,6 +34,7 @@ STATE_NAMES: Final = {SUCCESS: "completed", CANCELLED: "canceled"}
     "| STATUS <ID task-id:string | ALL>>",
     group=CLUSTER,
     flags=CHANGES,
+    memory=Memory.BOUNDED,
     since="8.4.0",
     arity=-4,
     complexity="O(N) where N is the total number of the slots between the ranges",

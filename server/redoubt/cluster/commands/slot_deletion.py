@@ -23,6 +23,7 @@ from redoubt.command_table.declare import (
     command,
     wrong_subcommand_arity,
 )
+from redoubt.command_table.memory_use import Memory
 from redoubt.commands.arguments import SYNTAX_ERROR, integer
 from redoubt.data.keyspace.slot_tables import count_in_slot, keys_in_slot
 from redoubt.resp.replies import OK, CommandError, Reply
@@ -40,6 +41,7 @@ KEYS_PER_DEL: Final = 1000
     "slot:integer [ASYNC | SYNC]",
     group=CLUSTER,
     flags=WRITE | ADMIN | NO_ASYNC_LOADING,
+    memory=Memory.BOUNDED,
     since="9.0.0",
     complexity="O(N) for N keys in the slot",
     summary="Delete the keys of a hash slot in all databases.",
@@ -65,6 +67,7 @@ def flushslot(ctx: Session, argv: list[bytes]) -> Reply:
     "RANGES numranges:integer (startslot:integer endslot:integer)...",
     group=SERVER,
     flags=WRITE,
+    memory=Memory.BOUNDED,
     since="8.4.0",
     arity=-5,
     complexity="O(N) for N keys in the slots",

@@ -19,6 +19,7 @@ from redoubt.cluster.commands.admin import slot_of
 from redoubt.cluster.commands.inspection import cluster_of, keyspace_by_slot
 from redoubt.cluster.slots import SLOTS, slots_of
 from redoubt.command_table.declare import CLUSTER, LOADING, STALE, command, wrong_subcommand_arity
+from redoubt.command_table.memory_use import Memory
 from redoubt.commands.arguments import Arguments
 from redoubt.data.keyspace.slot_tables import bytes_in_slot, count_in_databases
 from redoubt.resp.replies import CommandError, MapReply, Reply
@@ -43,6 +44,7 @@ REPEATED: Final = b"ERR Multiple filters of the same type are disallowed."
     "<SLOTSRANGE start-slot end-slot | ORDERBY metric:string [LIMIT limit:integer] [ASC | DESC]>",
     group=CLUSTER,
     flags=STALE | LOADING,
+    memory=Memory.BOUNDED,
     since="8.2.0",
     arity=-4,
     complexity="O(N) where N is the total number of slots; ORDERBY O(N*log(N))",

@@ -21,6 +21,7 @@ from redoubt.command_table.declare import (
     STALE,
     command,
 )
+from redoubt.command_table.memory_use import Memory
 from redoubt.commands.arguments import SYNTAX_ERROR
 from redoubt.resp.replies import OK, CommandError, Reply, SimpleString
 
@@ -38,6 +39,7 @@ _WORD: Final = frozenset(b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0
     "pod-uid cluster-id secret-id secret <ADD | ONLY> [exempt-ip [exempt-ip ...]] [PODS ip [ip ...]]",
     group=CLUSTER,
     flags=ADMIN | NOSCRIPT | LOADING | STALE,
+    memory=Memory.BOUNDED,
     since="7.2.0",
     complexity="O(N) where N is the number of nodes",
     summary="Set the key with which this node authenticates the other members.",
@@ -72,6 +74,7 @@ def set_trust(ctx: Session, argv: list[bytes]) -> Reply:
     "nonce",
     group=CLUSTER,
     flags=NO_AUTH | NOSCRIPT | LOADING | STALE | FAST | ALLOW_BUSY,
+    memory=Memory.BOUNDED,
     since="7.2.0",
     complexity="O(1)",
     summary="Prove that this node has the member key of its cluster.",

@@ -14,6 +14,7 @@ from redoubt.access.log import REASONS, AclLogEntry
 from redoubt.clients import users
 from redoubt.clients.deferred_replies import DeferredReply
 from redoubt.command_table.declare import SERVER, command, wrong_subcommand_arity
+from redoubt.command_table.memory_use import Memory
 from redoubt.command_table.tips import TO_ALL_NODES
 from redoubt.commands.administration.acl import ADMIN_FLAGS
 from redoubt.commands.arguments import integer
@@ -39,6 +40,7 @@ NOT_SAVED: Final = ErrorReply(
     "[count:integer | RESET]",
     group=SERVER,
     flags=ADMIN_FLAGS,
+    memory=Memory.BOUNDED,
     since="6.0.0",
     complexity="O(N) for N entries",
     summary="List recent denied commands and failed authentications, or clear the list.",
@@ -76,6 +78,7 @@ def _entry_reply(entry: AclLogEntry, now_ms: int) -> MapReply:
     "ACL LOAD",
     group=SERVER,
     flags=ADMIN_FLAGS,
+    memory=Memory.BOUNDED,
     since="6.0.0",
     complexity="O(N) for N users",
     summary="Replace all users with the users in the ACL file. An invalid file changes nothing.",
@@ -102,6 +105,7 @@ class _SaveJob(FileJob):
     "ACL SAVE",
     group=SERVER,
     flags=ADMIN_FLAGS,
+    memory=Memory.BOUNDED,
     since="6.0.0",
     complexity="O(N) for N users",
     summary="Write all users to the ACL file.",

@@ -11,6 +11,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from redoubt.command_table.declare import ADMIN, NO_ASYNC_LOADING, NOSCRIPT, SERVER, command
+from redoubt.command_table.memory_use import Memory
 from redoubt.persist.aof.log import AppendLog
 from redoubt.reports import metrics
 from redoubt.resp.replies import CommandError, Reply, SimpleString
@@ -36,6 +37,7 @@ def append_log(state: ServerState) -> AppendLog:
     "BGREWRITEAOF",
     group=SERVER,
     flags=ADMIN | NOSCRIPT | NO_ASYNC_LOADING,
+    memory=Memory.BOUNDED,
     since="1.0.0",
     complexity="O(1)",
     summary="Start an AOF rewrite in the background to compact the append-only file.",

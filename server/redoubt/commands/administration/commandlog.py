@@ -8,6 +8,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from redoubt.command_table.declare import SERVER, command, container
+from redoubt.command_table.memory_use import Memory
 from redoubt.command_table.tips import TO_ALL_NODES
 from redoubt.commands.administration.slowlog import ADMIN_FLAGS, entries_reply, parse_count
 from redoubt.resp.replies import OK, CommandError, Reply
@@ -26,6 +27,7 @@ container("COMMANDLOG", group=SERVER, since="8.1.0", summary="Inspect the logs o
     f"count:integer {TYPE_USAGE}",
     group=SERVER,
     flags=ADMIN_FLAGS,
+    memory=Memory.BOUNDED,
     since="8.1.0",
     complexity="O(N) for N entries",
     summary="Return the newest entries of a command log. A count of -1 returns all.",
@@ -41,6 +43,7 @@ def commandlog_get(ctx: Session, argv: list[bytes]) -> Reply:
     TYPE_USAGE,
     group=SERVER,
     flags=ADMIN_FLAGS,
+    memory=Memory.BOUNDED,
     since="8.1.0",
     complexity="O(1)",
     summary="Count the entries of a command log.",
@@ -55,6 +58,7 @@ def commandlog_len(ctx: Session, argv: list[bytes]) -> Reply:
     TYPE_USAGE,
     group=SERVER,
     flags=ADMIN_FLAGS,
+    memory=Memory.BOUNDED,
     since="8.1.0",
     complexity="O(N) for N entries",
     summary="Clear a command log.",

@@ -23,6 +23,7 @@ from redoubt.command_table.declare import (
     command,
     container,
 )
+from redoubt.command_table.memory_use import Memory
 from redoubt.command_table.tips import TO_ALL_NODES
 from redoubt.commands.administration.directive_listing import Listed, matching_directives
 from redoubt.commands.connections.connection import is_permitted
@@ -45,6 +46,7 @@ container("CONFIG", group=SERVER, since="2.0.0", summary="Read and change the co
     "parameter [parameter ...]",
     group=SERVER,
     flags=ADMIN_FLAGS,
+    memory=Memory.BOUNDED,
     since="2.0.0",
     complexity="O(N) for N patterns",
     summary="Return the names and values of the directives that match glob patterns.",
@@ -73,6 +75,7 @@ def _standalone_text(ctx: Session, directive: Listed) -> bytes:
     "parameter value [parameter value ...]",
     group=SERVER,
     flags=ADMIN_FLAGS,
+    memory=Memory.BOUNDED,
     since="2.0.0",
     complexity="O(N) for N directives",
     summary="Change directives at runtime. If a value is invalid, no directive changes.",
@@ -128,6 +131,7 @@ class _RewriteJob(FileJob):
     "CONFIG REWRITE",
     group=SERVER,
     flags=ADMIN_FLAGS,
+    memory=Memory.BOUNDED,
     since="2.8.0",
     complexity="O(1)",
     summary="Save the current configuration to the configuration file, keeping comments.",
@@ -158,6 +162,7 @@ def _not_rewritten(reason: str) -> ErrorReply:
     "CONFIG RESETSTAT",
     group=SERVER,
     flags=ADMIN_FLAGS,
+    memory=Memory.BOUNDED,
     since="2.0.0",
     complexity="O(1)",
     summary="Reset the counters that INFO and the metrics endpoint report.",

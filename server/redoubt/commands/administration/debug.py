@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Final
 from redoubt.clients.deferred_replies import DeferredReply
 from redoubt.command_table.declare import ADMIN, LOADING, NOSCRIPT, SERVER, STALE, command
 from redoubt.command_table.gates import GATE_LOADING
+from redoubt.command_table.memory_use import Memory
 from redoubt.commands.arguments import number
 from redoubt.commands.connections.connection import is_permitted
 from redoubt.commands.lookup import NO_SUCH_KEY
@@ -98,6 +99,7 @@ PROTOCOL_SAMPLES: Final[dict[bytes, Reply]] = {
     "subcommand [argument [argument ...]]",
     group=SERVER,
     flags=ADMIN | NOSCRIPT | LOADING | STALE,
+    memory=Memory.BOUNDED,
     since="1.0.0",
     complexity="Depends on subcommand.",
     summary="Run debugging and testing subcommands. Requires enable-debug-command.",

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Final
 
 from redoubt.clients.hot_keys import Collection, Cost, collection_of
 from redoubt.command_table.declare import ADMIN, NOSCRIPT, SERVER, command, container
+from redoubt.command_table.memory_use import Memory
 from redoubt.commands.arguments import SYNTAX_ERROR, integer
 from redoubt.data.key_slot import SLOTS
 from redoubt.resp.replies import OK, CommandError, ErrorReply, MapReply, Reply
@@ -32,6 +33,7 @@ container("HOTKEYS", group=SERVER, since="8.6.0", summary="Find the keys that co
     " [SLOTS (count slot...)]",
     group=SERVER,
     flags=ADMIN | NOSCRIPT,
+    memory=Memory.BOUNDED,
     since="8.6.0",
     complexity="O(1)",
     arity=-2,
@@ -120,6 +122,7 @@ def _served_slots(state: ServerState) -> list[int]:
     "HOTKEYS STOP",
     group=SERVER,
     flags=ADMIN | NOSCRIPT,
+    memory=Memory.BOUNDED,
     since="8.6.0",
     complexity="O(1)",
     summary="Stop measuring keys, and keep the results.",
@@ -137,6 +140,7 @@ def hotkeys_stop(ctx: Session, argv: list[bytes]) -> Reply:
     "HOTKEYS RESET",
     group=SERVER,
     flags=ADMIN | NOSCRIPT,
+    memory=Memory.BOUNDED,
     since="8.6.0",
     complexity="O(1)",
     summary="Discard the results of a stopped measurement.",
@@ -154,6 +158,7 @@ def hotkeys_reset(ctx: Session, argv: list[bytes]) -> Reply:
     "HOTKEYS GET",
     group=SERVER,
     flags=ADMIN | NOSCRIPT,
+    memory=Memory.BOUNDED,
     since="8.6.0",
     complexity="O(K) for K keys returned",
     summary="Return the hottest keys and the totals of the running or latest measurement.",

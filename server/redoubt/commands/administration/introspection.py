@@ -31,6 +31,7 @@ from redoubt.command_table.declare import (
 )
 from redoubt.command_table.documentation import ENCODED_REPLIES
 from redoubt.command_table.keyspecs import KEY_FLAG_NAMES
+from redoubt.command_table.memory_use import Memory
 from redoubt.command_table.tips import ANY_ORDER
 from redoubt.command_table.usage import BLOCK, ONEOF, Argument
 from redoubt.commands.arguments import Arguments
@@ -102,6 +103,7 @@ def _encode_one(subcommand: str, resp: int, row: Row) -> Encoded:
     "COMMAND",
     group=SERVER,
     flags=SUBCOMMAND,
+    memory=Memory.BOUNDED,
     since="2.8.13",
     complexity="O(N) for N commands",
     arity=-1,
@@ -121,6 +123,7 @@ make_container("COMMAND", CATEGORY)
     "[command-name [command-name ...]]",
     group=SERVER,
     flags=SUBCOMMAND,
+    memory=Memory.BOUNDED,
     since="2.8.13",
     complexity="O(N) for N names",
     categories=CATEGORY,
@@ -192,6 +195,7 @@ def _key_flag_names(key_flags: int) -> list[Reply]:
     "[command-name [command-name ...]]",
     group=SERVER,
     flags=SUBCOMMAND,
+    memory=Memory.BOUNDED,
     since="7.0.0",
     complexity="O(N) for N names",
     categories=CATEGORY,
@@ -254,6 +258,7 @@ def _argument(argument: Argument) -> MapReply:
     "COMMAND COUNT",
     group=SERVER,
     flags=SUBCOMMAND,
+    memory=Memory.BOUNDED,
     since="2.8.13",
     complexity="O(1)",
     categories=CATEGORY,
@@ -269,6 +274,7 @@ def command_count(ctx: Session, argv: list[bytes]) -> Reply:
     "[FILTERBY <MODULE module-name | ACLCAT category | PATTERN pattern>]",
     group=SERVER,
     flags=SUBCOMMAND,
+    memory=Memory.BOUNDED,
     since="7.0.0",
     complexity="O(N) for N commands",
     categories=CATEGORY,
@@ -303,6 +309,7 @@ def command_list(ctx: Session, argv: list[bytes]) -> Reply:
     "command [arg [arg ...]]",
     group=SERVER,
     flags=SUBCOMMAND,
+    memory=Memory.BOUNDED,
     since="2.8.13",
     arity=-3,
     complexity="O(N) for N arguments",
@@ -319,6 +326,7 @@ def command_getkeys(ctx: Session, argv: list[bytes]) -> Reply:
     "command [arg [arg ...]]",
     group=SERVER,
     flags=SUBCOMMAND,
+    memory=Memory.BOUNDED,
     since="7.0.0",
     arity=-3,
     complexity="O(N) for N arguments",

@@ -21,6 +21,7 @@ from redoubt.command_table.declare import (
     command,
     container,
 )
+from redoubt.command_table.memory_use import Memory
 from redoubt.command_table.tips import OF_ALL_NODES
 from redoubt.commands.arguments import Arguments
 from redoubt.resp.replies import ErrorReply, MapReply, Reply, Verbatim
@@ -53,6 +54,7 @@ container("LATENCY", group=SERVER, since="2.8.13", summary="Inspect latency even
     "LATENCY LATEST",
     group=SERVER,
     flags=ADMIN_FLAGS,
+    memory=Memory.BOUNDED,
     since="2.8.13",
     complexity="O(1)",
     tips=OF_ALL_NODES,
@@ -71,6 +73,7 @@ def latency_latest(ctx: Session, argv: list[bytes]) -> Reply:
     "event",
     group=SERVER,
     flags=ADMIN_FLAGS,
+    memory=Memory.BOUNDED,
     since="2.8.13",
     complexity="O(1)",
     summary="Return the recent spikes of a latency event as timestamps and milliseconds.",
@@ -87,6 +90,7 @@ def latency_history(ctx: Session, argv: list[bytes]) -> Reply:
     "[event [event ...]]",
     group=SERVER,
     flags=ADMIN_FLAGS,
+    memory=Memory.BOUNDED,
     since="2.8.13",
     complexity="O(1)",
     summary="Clear the samples of the named latency events, or of all events.",
@@ -102,6 +106,7 @@ def latency_reset(ctx: Session, argv: list[bytes]) -> Reply:
     "event",
     group=SERVER,
     flags=ADMIN_FLAGS,
+    memory=Memory.BOUNDED,
     since="2.8.13",
     complexity="O(1)",
     summary="Draw the samples of a latency event as an ASCII chart.",
@@ -155,6 +160,7 @@ def format_age(seconds: int) -> str:
     "LATENCY DOCTOR",
     group=SERVER,
     flags=ADMIN_FLAGS,
+    memory=Memory.BOUNDED,
     since="2.8.13",
     complexity="O(1)",
     tips=OF_ALL_NODES,
@@ -189,6 +195,7 @@ def latency_doctor(ctx: Session, argv: list[bytes]) -> Reply:
     "[command [command ...]]",
     group=SERVER,
     flags=ADMIN | NOSCRIPT | LOADING | STALE,
+    memory=Memory.BOUNDED,
     since="7.0.0",
     complexity="O(N) for N commands",
     summary="Return a latency histogram of sampled calls for each command.",

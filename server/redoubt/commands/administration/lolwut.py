@@ -10,6 +10,7 @@ from random import Random
 from typing import TYPE_CHECKING, Final
 
 from redoubt.command_table.declare import FAST, READONLY, SERVER, command
+from redoubt.command_table.memory_use import Memory
 from redoubt.commands.arguments import Arguments
 from redoubt.resp.replies import Reply, Verbatim
 from redoubt.version import REDOUBT_VERSION
@@ -27,6 +28,7 @@ WALLS: Final = "#%+:"
     "[VERSION version:integer]",
     group=SERVER,
     flags=READONLY | FAST,
+    memory=Memory.READS,
     since="5.0.0",
     complexity="O(1)",
     summary="Return a generated picture and the version of the server.",

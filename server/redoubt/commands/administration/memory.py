@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Final
 from redoubt.access.check import permitting_selectors
 from redoubt.access.selector import READ
 from redoubt.command_table.declare import ADMIN, NOSCRIPT, READONLY, RO, SERVER, command, container
+from redoubt.command_table.memory_use import Memory
 from redoubt.command_table.tips import OF_ALL_SHARDS, TO_ALL_SHARDS
 from redoubt.commands.arguments import Arguments
 from redoubt.data.key_slot import key_slot
@@ -50,6 +51,7 @@ container("MEMORY", group=SERVER, since="4.0.0", summary="Inspect memory usage."
     group=SERVER,
     flags=READONLY,
     key_flags=RO,
+    memory=Memory.READS,
     since="4.0.0",
     complexity="O(1)",
     summary="Return the memory usage of a key in bytes, including its value and table overhead.",
@@ -67,6 +69,7 @@ def memory_usage(ctx: Session, argv: list[bytes]) -> Reply:
 @command(
     "MEMORY STATS",
     group=SERVER,
+    memory=Memory.BOUNDED,
     since="4.0.0",
     complexity="O(N) for N clients",
     summary="Return a breakdown of the server's memory usage.",
@@ -128,6 +131,7 @@ def memory_stats(ctx: Session, argv: list[bytes]) -> Reply:
     "[DELIMITER delimiter] [DEPTH depth:integer] [COUNT count] [SAMPLES samples:integer]",
     group=SERVER,
     flags=ADMIN | NOSCRIPT,
+    memory=Memory.BOUNDED,
     since="8.8.0",
     complexity="O(N) for N samples",
     summary="Estimate the memory of the largest key prefixes from a sample of all databases.",
@@ -174,6 +178,7 @@ def memory_prefixes(ctx: Session, argv: list[bytes]) -> Reply:
     "cursor [SAMPLES samples:integer] [MINBYTES bytes:integer]",
     group=SERVER,
     flags=ADMIN | NOSCRIPT,
+    memory=Memory.BOUNDED,
     since="8.8.0",
     complexity="O(1) for each call, and O(N) for a complete iteration over N keys",
     summary="Iterate over all databases, and return a weighted sample of the keys that includes the largest.",
@@ -216,6 +221,7 @@ def _positive(arguments: Arguments, option: bytes, maximum: int) -> int:
 @command(
     "MEMORY DOCTOR",
     group=SERVER,
+    memory=Memory.BOUNDED,
     since="4.0.0",
     complexity="O(N) for N clients",
     summary="Report memory problems and suggest remedies.",
@@ -228,6 +234,7 @@ def memory_doctor(ctx: Session, argv: list[bytes]) -> Reply:
 @command(
     "MEMORY MALLOC-STATS",
     group=SERVER,
+    memory=Memory.BOUNDED,
     since="4.0.0",
     complexity="O(1)",
     summary="Return statistics of Python's memory allocator.",
@@ -243,6 +250,7 @@ def memory_malloc_stats(ctx: Session, argv: list[bytes]) -> Reply:
 @command(
     "MEMORY PURGE",
     group=SERVER,
+    memory=Memory.BOUNDED,
     since="4.0.0",
     complexity="O(N) for N live Python containers",
     summary="Release unused memory to the operating system.",

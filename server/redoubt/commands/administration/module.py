@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 from redoubt.command_table.built_in_modules import modules_reply
 from redoubt.command_table.declare import ADMIN, NO_ASYNC_LOADING, NOSCRIPT, SERVER, command, container
+from redoubt.command_table.memory_use import Memory
 from redoubt.command_table.tips import ANY_ORDER
 from redoubt.commands.connections.connection import is_permitted
 from redoubt.resp.replies import ErrorReply, Reply
@@ -32,6 +33,7 @@ container("MODULE", group=SERVER, since="4.0.0", summary="Inspect the built-in m
     "MODULE LIST",
     group=SERVER,
     flags=ADMIN | NOSCRIPT,
+    memory=Memory.BOUNDED,
     since="4.0.0",
     complexity="O(1)",
     summary="List the built-in modules.",
@@ -46,6 +48,7 @@ def module_list(ctx: Session, argv: list[bytes]) -> Reply:
     "path:string [arg [arg ...]]",
     group=SERVER,
     flags=LOAD_FLAGS,
+    memory=Memory.BOUNDED,
     since="4.0.0",
     complexity="O(1)",
     summary="Return an error. Redoubt cannot load or unload modules.",
@@ -59,6 +62,7 @@ def module_load(ctx: Session, argv: list[bytes]) -> Reply:
     "path:string [CONFIG (name value)...] [ARGS args...]",
     group=SERVER,
     flags=LOAD_FLAGS,
+    memory=Memory.BOUNDED,
     since="7.0.0",
     complexity="O(1)",
     summary="Return an error. Redoubt cannot load or unload modules.",
@@ -72,6 +76,7 @@ def module_loadex(ctx: Session, argv: list[bytes]) -> Reply:
     "name",
     group=SERVER,
     flags=LOAD_FLAGS,
+    memory=Memory.BOUNDED,
     since="4.0.0",
     complexity="O(1)",
     summary="Return an error. Redoubt cannot load or unload modules.",

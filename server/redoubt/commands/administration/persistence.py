@@ -24,6 +24,7 @@ from redoubt.command_table.declare import (
     command,
 )
 from redoubt.command_table.gates import GATE_LOADING
+from redoubt.command_table.memory_use import Memory
 from redoubt.command_table.tips import NONDETERMINISTIC
 from redoubt.commands.administration.append_only import (
     append_log,
@@ -74,6 +75,7 @@ class SaveWaiter(FileJob):
     "SAVE",
     group=SERVER,
     flags=ADMIN | NOSCRIPT | NO_MULTI | NO_ASYNC_LOADING,
+    memory=Memory.BOUNDED,
     since="1.0.0",
     complexity="O(N) for N keys",
     summary="Save an RDB snapshot and reply when the file is on disk.",
@@ -91,6 +93,7 @@ def save(ctx: Session, argv: list[bytes]) -> Reply:
     "[SCHEDULE | CANCEL]",
     group=SERVER,
     flags=ADMIN | NOSCRIPT | NO_ASYNC_LOADING,
+    memory=Memory.BOUNDED,
     since="1.0.0",
     complexity="O(1)",
     summary="Save an RDB snapshot in the background, or cancel a running or scheduled save.",
@@ -136,6 +139,7 @@ def _cancel_save(ctx: Session) -> Reply:
     "LASTSAVE",
     group=SERVER,
     flags=LOADING | STALE | FAST,
+    memory=Memory.BOUNDED,
     since="1.0.0",
     complexity="O(1)",
     summary="Return the Unix time of the last successful save.",

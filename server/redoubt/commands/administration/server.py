@@ -23,6 +23,7 @@ from redoubt.command_table.declare import (
     command,
 )
 from redoubt.command_table.gates import GATE_BUSY
+from redoubt.command_table.memory_use import Memory
 from redoubt.command_table.tips import NONDETERMINISTIC, OF_ALL_SHARDS
 from redoubt.commands.arguments import SYNTAX_ERROR
 from redoubt.reports import info
@@ -40,6 +41,7 @@ log = logging.getLogger("redoubt")
     "[section [section ...]]",
     group=SERVER,
     flags=LOADING | STALE,
+    memory=Memory.BOUNDED,
     since="1.0.0",
     complexity="O(1)",
     categories=("dangerous",),
@@ -56,6 +58,7 @@ def info_command(ctx: Session, argv: list[bytes]) -> Reply:
     "TIME",
     group=SERVER,
     flags=LOADING | STALE | FAST,
+    memory=Memory.BOUNDED,
     since="2.6.0",
     complexity="O(1)",
     summary="Return the server's Unix time as seconds and microseconds.",
@@ -72,6 +75,7 @@ def time(ctx: Session, argv: list[bytes]) -> Reply:
     "[NOSAVE | SAVE] [NOW] [FORCE] [SAFE] [FAILOVER] [ABORT]",
     group=SERVER,
     flags=ADMIN | NOSCRIPT | LOADING | STALE | NO_MULTI | ALLOW_BUSY,
+    memory=Memory.BOUNDED,
     since="1.0.0",
     complexity="O(N) for N keys if a snapshot is saved",
     summary="Stop the server, after a switchover and an RDB snapshot where these apply.",

@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from redoubt.command_table.declare import ADMIN, LOADING, SERVER, STALE, command, container
+from redoubt.command_table.memory_use import Memory
 from redoubt.command_table.tips import TO_ALL_NODES
 from redoubt.commands.arguments import integer
 from redoubt.resp.replies import OK, CommandError, Reply
@@ -29,6 +30,7 @@ container("SLOWLOG", group=SERVER, since="2.2.12", summary="Inspect the slow log
     "[count:integer]",
     group=SERVER,
     flags=ADMIN_FLAGS,
+    memory=Memory.BOUNDED,
     since="2.2.12",
     complexity="O(N) for N entries",
     summary="Return the newest slow log entries. The default count is 10, and -1 returns all.",
@@ -64,6 +66,7 @@ def entries_reply(log: SlowLog, count: int) -> Reply:
     "SLOWLOG LEN",
     group=SERVER,
     flags=ADMIN_FLAGS,
+    memory=Memory.BOUNDED,
     since="2.2.12",
     complexity="O(1)",
     summary="Count the entries of the slow log.",
@@ -77,6 +80,7 @@ def slowlog_len(ctx: Session, argv: list[bytes]) -> Reply:
     "SLOWLOG RESET",
     group=SERVER,
     flags=ADMIN_FLAGS,
+    memory=Memory.BOUNDED,
     since="2.2.12",
     complexity="O(N) for N entries",
     summary="Clear the slow log.",

@@ -21,6 +21,7 @@ from redoubt.command_table.declare import (
     WRONG_ARITY,
     command,
 )
+from redoubt.command_table.memory_use import Memory
 from redoubt.command_table.type_catalog import ARRAY_INFO
 from redoubt.commands.arguments import (
     integer,
@@ -70,6 +71,7 @@ def as_array(value: Value | None) -> SparseArray | None:
     group=ARRAY,
     flags=WRITE | DENYOOM | FAST,
     key_flags=RW | UPDATE,
+    memory=Memory.STORES,
     since="8.8.0",
     complexity="O(N) for N values",
     summary="Set consecutive elements of an array. Return how many were empty.",
@@ -91,6 +93,7 @@ def arset(ctx: Session, argv: list[bytes]) -> Reply:
     group=ARRAY,
     flags=WRITE | DENYOOM | FAST,
     key_flags=RW | UPDATE,
+    memory=Memory.STORES,
     since="8.8.0",
     complexity="O(N) for N values",
     summary="Set elements of an array at any indexes. Return how many were empty.",
@@ -115,6 +118,7 @@ def armset(ctx: Session, argv: list[bytes]) -> Reply:
     group=ARRAY,
     flags=WRITE | DENYOOM | FAST,
     key_flags=RW | UPDATE,
+    memory=Memory.STORES,
     since="8.8.0",
     complexity="O(N) for N values",
     summary="Write values at the cursor of an array. Return the last index written.",
@@ -137,6 +141,7 @@ def arinsert(ctx: Session, argv: list[bytes]) -> Reply:
     group=ARRAY,
     flags=WRITE | DENYOOM,
     key_flags=RW | UPDATE,
+    memory=Memory.STORES,
     since="8.8.0",
     complexity="O(N) for N values, plus the size of the ring if the size changes",
     summary="Write values to an array as a ring buffer. Return the last index written.",
@@ -162,6 +167,7 @@ def arring(ctx: Session, argv: list[bytes]) -> Reply:
     group=ARRAY,
     flags=WRITE | FAST,
     key_flags=RW | UPDATE,
+    memory=Memory.BOUNDED,
     since="8.8.0",
     complexity="O(1)",
     summary="Move the cursor of ARINSERT and ARRING.",
@@ -183,6 +189,7 @@ def arseek(ctx: Session, argv: list[bytes]) -> Reply:
     group=ARRAY,
     flags=WRITE | FAST,
     key_flags=RW | DELETE,
+    memory=Memory.BOUNDED,
     since="8.8.0",
     complexity="O(N) for N indexes",
     summary="Delete elements of an array. Other elements keep their indexes.",
@@ -197,6 +204,7 @@ def ardel(ctx: Session, argv: list[bytes]) -> Reply:
     group=ARRAY,
     flags=WRITE,
     key_flags=RW | DELETE,
+    memory=Memory.BOUNDED,
     since="8.8.0",
     complexity="O(N) for N deleted elements",
     summary="Delete the elements in ranges of an array.",

@@ -14,6 +14,7 @@ from redoubt.command_table.declare import (
     WRONG_ARITY,
     command,
 )
+from redoubt.command_table.memory_use import Memory
 from redoubt.commands.arguments import (
     Arguments,
     upper,
@@ -78,6 +79,7 @@ class Query:
     group=ARRAY,
     flags=READONLY,
     key_flags=RO | ACCESS,
+    memory=Memory.READS,
     since="8.8.0",
     complexity="O(N * M) for N elements in the range and M predicates",
     summary="Find the elements of an array that match strings, globs or regular expressions.",
@@ -105,6 +107,7 @@ def argrep(ctx: Session, argv: list[bytes]) -> Reply:
     group=ARRAY,
     flags=READONLY,
     key_flags=RO | ACCESS,
+    memory=Memory.READS,
     since="8.8.0",
     complexity="O(N) for N elements in the range",
     summary="Aggregate or count the elements in a range of an array.",

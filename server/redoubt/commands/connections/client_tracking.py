@@ -14,6 +14,7 @@ from redoubt.access.selector import READ
 from redoubt.clients import tracking
 from redoubt.clients.permissions import log_denial
 from redoubt.command_table.declare import CONNECTION, command
+from redoubt.command_table.memory_use import Memory
 from redoubt.commands.arguments import SYNTAX_ERROR, Arguments
 from redoubt.commands.connections.client import CLIENT_FLAGS
 from redoubt.resp.replies import OK, CommandError, ErrorReply, MapReply, Reply, SetReply
@@ -29,6 +30,7 @@ if TYPE_CHECKING:
     " [OPTOUT] [NOLOOP]",
     group=CONNECTION,
     flags=CLIENT_FLAGS,
+    memory=Memory.BOUNDED,
     since="6.0.0",
     complexity="O(N) for N prefixes",
     summary="Turn invalidation messages for client-side caching on or off.",
@@ -114,6 +116,7 @@ def _check_option_conflicts(ctx: Session, mode: TrackingMode, prefixes: list[byt
     "<YES | NO>",
     group=CONNECTION,
     flags=CLIENT_FLAGS,
+    memory=Memory.BOUNDED,
     since="6.0.0",
     complexity="O(1)",
     summary="Track (OPTIN mode) or do not track (OPTOUT mode) the keys of the next command.",
@@ -142,6 +145,7 @@ def client_caching(ctx: Session, argv: list[bytes]) -> Reply:
     "CLIENT GETREDIR",
     group=CONNECTION,
     flags=CLIENT_FLAGS,
+    memory=Memory.BOUNDED,
     since="6.0.0",
     complexity="O(1)",
     summary="Return the ID of the client that receives this connection's invalidation messages.",
@@ -155,6 +159,7 @@ def client_getredir(ctx: Session, argv: list[bytes]) -> Reply:
     "CLIENT TRACKINGINFO",
     group=CONNECTION,
     flags=CLIENT_FLAGS,
+    memory=Memory.BOUNDED,
     since="6.2.0",
     complexity="O(1)",
     summary="Show the client-side caching settings of this connection.",

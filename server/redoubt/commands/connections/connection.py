@@ -29,6 +29,7 @@ from redoubt.command_table.declare import (
     command,
 )
 from redoubt.command_table.gates import GATE_ASKING, GATE_AUTH, GATE_NO_TOUCH, GATE_SUBSCRIBER
+from redoubt.command_table.memory_use import Memory
 from redoubt.command_table.tips import TO_ALL_SHARDS
 from redoubt.commands.arguments import SYNTAX_ERROR, Arguments, integer
 from redoubt.commands.lookup import database_of
@@ -57,6 +58,7 @@ BEFORE_AUTH: Final = NOSCRIPT | LOADING | STALE | FAST | NO_AUTH | ALLOW_BUSY
     "[message]",
     group=CONNECTION,
     flags=FAST | SUBSCRIBED | STOPS_ON_DISK_ERROR,
+    memory=Memory.BOUNDED,
     since="1.0.0",
     complexity="O(1)",
     summary="Test the connection. The reply is PONG or the given message.",
@@ -81,6 +83,7 @@ def ping(ctx: Session, argv: list[bytes]) -> Reply:
     "message",
     group=CONNECTION,
     flags=LOADING | STALE | FAST,
+    memory=Memory.BOUNDED,
     since="1.0.0",
     complexity="O(1)",
     summary="Reply with the given message.",
@@ -93,6 +96,7 @@ def echo(ctx: Session, argv: list[bytes]) -> Reply:
     "QUIT",
     group=CONNECTION,
     flags=BEFORE_AUTH | SUBSCRIBED | UNQUEUED,
+    memory=Memory.BOUNDED,
     since="1.0.0",
     complexity="O(1)",
     arity=-1,
@@ -107,6 +111,7 @@ def quit_connection(ctx: Session, argv: list[bytes]) -> Reply:
     "RESET",
     group=CONNECTION,
     flags=BEFORE_AUTH | SUBSCRIBED | UNQUEUED,
+    memory=Memory.BOUNDED,
     since="6.2.0",
     complexity="O(1)",
     summary="Reset this connection to the state of a new connection.",
@@ -137,6 +142,7 @@ def reset(ctx: Session, argv: list[bytes]) -> Reply:
     "index",
     group=CONNECTION,
     flags=LOADING | STALE | FAST,
+    memory=Memory.BOUNDED,
     since="1.0.0",
     complexity="O(1)",
     summary="Switch this connection to another database.",
@@ -170,6 +176,7 @@ def select_database(ctx: Session, index: int) -> None:
     "[username] password",
     group=CONNECTION,
     flags=BEFORE_AUTH,
+    memory=Memory.BOUNDED,
     since="1.0.0",
     complexity="O(1)",
     summary="Authenticate with a password, or with a user name and a password.",
@@ -190,6 +197,7 @@ def auth(ctx: Session, argv: list[bytes]) -> Reply:
     "[protover:integer [AUTH username password] [SETNAME clientname]]",
     group=CONNECTION,
     flags=BEFORE_AUTH,
+    memory=Memory.BOUNDED,
     since="6.0.0",
     complexity="O(1)",
     summary="Select the RESP version, optionally authenticate, and return server properties.",

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 from redoubt.clients import monitors
 from redoubt.command_table.declare import ADMIN, LOADING, NOSCRIPT, SERVER, STALE, command
+from redoubt.command_table.memory_use import Memory
 from redoubt.resp.replies import NO_REPLY, OK, ErrorReply, Reply
 
 if TYPE_CHECKING:
@@ -22,6 +23,7 @@ NOT_IN_EXEC: Final = ErrorReply(b"ERR MONITOR isn't allowed for DENY BLOCKING cl
     "MONITOR",
     group=SERVER,
     flags=ADMIN | NOSCRIPT | LOADING | STALE,
+    memory=Memory.BOUNDED,
     since="1.0.0",
     complexity="O(1)",
     summary="Stream the commands that the server runs to this connection.",

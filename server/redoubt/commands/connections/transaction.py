@@ -38,6 +38,7 @@ from redoubt.command_table.declare import (
     command,
 )
 from redoubt.command_table.gates import GATE_ACL, GATE_MEMORY, GATE_MULTI, GATE_REPLICA, GATE_TRACKING
+from redoubt.command_table.memory_use import Memory
 from redoubt.commands.reply_size import REPLY_BYTES_UNCHECKED, check_repetition, size_of
 from redoubt.dispatch import atomic_unit
 from redoubt.dispatch.admission import READ_ONLY
@@ -70,6 +71,7 @@ CONTROL_FLAGS: Final = NOSCRIPT | LOADING | STALE | ALLOW_BUSY | UNQUEUED
     "MULTI",
     group=TRANSACTIONS,
     flags=CONTROL_FLAGS | FAST,
+    memory=Memory.BOUNDED,
     since="1.2.0",
     complexity="O(1)",
     summary="Begin a transaction. The following commands are queued until EXEC.",
@@ -86,6 +88,7 @@ def multi(ctx: Session, argv: list[bytes]) -> Reply:
     "EXEC",
     group=TRANSACTIONS,
     flags=NOSCRIPT | LOADING | STALE | UNQUEUED | SKIP_SLOWLOG,
+    memory=Memory.BOUNDED,
     since="1.2.0",
     complexity="The sum of the queued commands",
     summary="Run the queued commands atomically, unless a watched key has changed.",
@@ -219,6 +222,7 @@ def _refusal(ctx: Session, row: Row, argv: list[bytes]) -> ErrorReply | None:
     "DISCARD",
     group=TRANSACTIONS,
     flags=CONTROL_FLAGS | FAST,
+    memory=Memory.BOUNDED,
     since="2.0.0",
     complexity="O(N) for N queued commands",
     summary="Cancel the transaction and unwatch all keys.",
@@ -236,6 +240,7 @@ def discard(ctx: Session, argv: list[bytes]) -> Reply:
     group=TRANSACTIONS,
     flags=CONTROL_FLAGS | FAST,
     key_flags=RO,
+    memory=Memory.ACCUMULATES,
     since="2.2.0",
     complexity="O(1) for each key",
     summary="Watch keys, so that the next EXEC aborts if any of the keys changes.",
@@ -252,6 +257,7 @@ def watch(ctx: Session, argv: list[bytes]) -> Reply:
     "UNWATCH",
     group=TRANSACTIONS,
     flags=NOSCRIPT | LOADING | STALE | ALLOW_BUSY | FAST,
+    memory=Memory.BOUNDED,
     since="2.2.0",
     complexity="O(1)",
     summary="Stop watching all keys.",

@@ -25,6 +25,7 @@ from redoubt.command_table.declare import (
     WRONG_ARITY,
     command,
 )
+from redoubt.command_table.memory_use import Memory
 from redoubt.commands.arguments import NOT_A_FLOAT, integer
 from redoubt.commands.hash_replicas import admit_hsetex
 from redoubt.commands.lookup import WRONG_TYPE
@@ -120,6 +121,7 @@ def _set(ctx: Session, argv: list[bytes], name: bytes) -> int:
     group=HASH,
     flags=WRITE | DENYOOM | FAST,
     key_flags=RW | UPDATE,
+    memory=Memory.STORES,
     since="2.0.0",
     complexity="O(N) for N fields",
     summary="Set fields of a hash. A missing key is created.",
@@ -134,6 +136,7 @@ def hset(ctx: Session, argv: list[bytes]) -> Reply:
     group=HASH,
     flags=WRITE | DENYOOM | FAST,
     key_flags=RW | UPDATE,
+    memory=Memory.STORES,
     since="2.0.0",
     complexity="O(N) for N fields",
     summary="Set fields of a hash. Deprecated: use HSET.",
@@ -149,6 +152,7 @@ def hmset(ctx: Session, argv: list[bytes]) -> Reply:
     group=HASH,
     flags=WRITE | DENYOOM | FAST,
     key_flags=RW | INSERT,
+    memory=Memory.STORES,
     since="2.0.0",
     complexity="O(1)",
     summary="Set a field of a hash unless the field exists.",
@@ -167,6 +171,7 @@ def hsetnx(ctx: Session, argv: list[bytes]) -> Reply:
     group=HASH,
     flags=WRITE | FAST,
     key_flags=RW | DELETE,
+    memory=Memory.BOUNDED,
     since="2.0.0",
     complexity="O(N) for N fields",
     summary="Remove fields of a hash.",
@@ -205,6 +210,7 @@ def remove_fields(ctx: Session, key: bytes, found: Hash, fields: list[bytes]) ->
     group=HASH,
     flags=WRITE | DENYOOM | FAST,
     key_flags=RW | ACCESS | UPDATE,
+    memory=Memory.STORES,
     since="2.0.0",
     complexity="O(1)",
     summary="Increment the integer value of a hash field. A missing field counts as 0.",
@@ -229,6 +235,7 @@ def hincrby(ctx: Session, argv: list[bytes]) -> Reply:
     group=HASH,
     flags=WRITE | DENYOOM | FAST,
     key_flags=RW | ACCESS | UPDATE,
+    memory=Memory.STORES,
     since="2.6.0",
     complexity="O(1)",
     summary="Increment the floating-point value of a hash field. A missing field counts as 0.",

@@ -12,6 +12,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from redoubt.command_table.declare import ACCESS, FAST, HASH, READONLY, RO, RW, UPDATE, WRITE, command
+from redoubt.command_table.memory_use import Memory
 from redoubt.command_table.tips import NONDETERMINISTIC
 from redoubt.commands.hash_replicas import admit_field_ttls
 from redoubt.commands.hashes.hash import notify_fields, remove_fields, writable_hash
@@ -112,6 +113,7 @@ def persist_fields(ctx: Session, key: bytes, found: Hash, fields: list[bytes]) -
     group=HASH,
     flags=WRITE | FAST,
     key_flags=RW | UPDATE,
+    memory=Memory.ACCUMULATES,
     since="7.4.0",
     complexity="O(N) for N fields",
     summary="Set the TTL of hash fields in seconds.",
@@ -126,6 +128,7 @@ def hexpire(ctx: Session, argv: list[bytes]) -> Reply:
     group=HASH,
     flags=WRITE | FAST,
     key_flags=RW | UPDATE,
+    memory=Memory.ACCUMULATES,
     since="7.4.0",
     complexity="O(N) for N fields",
     summary="Set the TTL of hash fields in milliseconds.",
@@ -140,6 +143,7 @@ def hpexpire(ctx: Session, argv: list[bytes]) -> Reply:
     group=HASH,
     flags=WRITE | FAST,
     key_flags=RW | UPDATE,
+    memory=Memory.ACCUMULATES,
     since="7.4.0",
     complexity="O(N) for N fields",
     summary="Make hash fields expire at a Unix time in seconds.",
@@ -154,6 +158,7 @@ def hexpireat(ctx: Session, argv: list[bytes]) -> Reply:
     group=HASH,
     flags=WRITE | FAST,
     key_flags=RW | UPDATE,
+    memory=Memory.ACCUMULATES,
     since="7.4.0",
     complexity="O(N) for N fields",
     summary="Make hash fields expire at a Unix time in milliseconds.",
@@ -210,6 +215,7 @@ def _condition_holds(condition: bytes, current_ms: int, due_ms: int) -> bool:
     group=HASH,
     flags=WRITE | FAST,
     key_flags=RW | UPDATE,
+    memory=Memory.BOUNDED,
     since="7.4.0",
     complexity="O(N) for N fields",
     summary="Remove the TTL of hash fields.",
@@ -236,6 +242,7 @@ def hpersist(ctx: Session, argv: list[bytes]) -> Reply:
     group=HASH,
     flags=_TIME_FLAGS,
     key_flags=RO | ACCESS,
+    memory=Memory.READS,
     since="7.4.0",
     complexity="O(N) for N fields",
     summary="Return the remaining TTL of hash fields in seconds.",
@@ -251,6 +258,7 @@ def httl(ctx: Session, argv: list[bytes]) -> Reply:
     group=HASH,
     flags=_TIME_FLAGS,
     key_flags=RO | ACCESS,
+    memory=Memory.READS,
     since="7.4.0",
     complexity="O(N) for N fields",
     summary="Return the remaining TTL of hash fields in milliseconds.",
@@ -266,6 +274,7 @@ def hpttl(ctx: Session, argv: list[bytes]) -> Reply:
     group=HASH,
     flags=_TIME_FLAGS,
     key_flags=RO | ACCESS,
+    memory=Memory.READS,
     since="7.4.0",
     complexity="O(N) for N fields",
     summary="Return the Unix time in seconds at which each hash field expires.",
@@ -280,6 +289,7 @@ def hexpiretime(ctx: Session, argv: list[bytes]) -> Reply:
     group=HASH,
     flags=_TIME_FLAGS,
     key_flags=RO | ACCESS,
+    memory=Memory.READS,
     since="7.4.0",
     complexity="O(N) for N fields",
     summary="Return the Unix time in milliseconds at which each hash field expires.",

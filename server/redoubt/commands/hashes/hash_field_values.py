@@ -24,6 +24,7 @@ from redoubt.command_table.declare import (
     WRITE,
     command,
 )
+from redoubt.command_table.memory_use import Memory
 from redoubt.commands.hash_replicas import admit_field_ttls, admit_hsetex
 from redoubt.commands.hashes.hash import put_fields, remove_fields, writable_hash
 from redoubt.commands.hashes.hash_expiry import (
@@ -54,6 +55,7 @@ _EXPIRY_USAGE: Final = "EX seconds | PX milliseconds | EXAT unix-time-seconds | 
     group=HASH,
     flags=WRITE | FAST | POPS,
     key_flags=RW | ACCESS | DELETE,
+    memory=Memory.BOUNDED,
     since="8.0.0",
     complexity="O(N) for N fields",
     summary="Return the values of hash fields and delete the fields.",
@@ -84,6 +86,7 @@ def hgetdel(ctx: Session, argv: list[bytes]) -> Reply:
     group=HASH,
     flags=WRITE | FAST,
     key_flags=RW | ACCESS | UPDATE,
+    memory=Memory.ACCUMULATES,
     since="8.0.0",
     complexity="O(N) for N fields",
     summary="Return the values of hash fields and optionally set or remove their TTL.",
@@ -122,6 +125,7 @@ def hgetex(ctx: Session, argv: list[bytes]) -> Reply:
     group=HASH,
     flags=WRITE | DENYOOM | FAST,
     key_flags=RW | UPDATE,
+    memory=Memory.STORES,
     since="8.0.0",
     complexity="O(N) for N fields",
     summary="Set the values of hash fields and optionally their TTL.",

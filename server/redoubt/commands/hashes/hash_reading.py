@@ -10,6 +10,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from redoubt.command_table.declare import ACCESS, FAST, HASH, READONLY, RO, command
+from redoubt.command_table.memory_use import Memory
 from redoubt.command_table.tips import ANY_ORDER, NONDETERMINISTIC
 from redoubt.commands.arguments import Arguments
 from redoubt.commands.keys.iteration import parse_cursor, parse_scan_options
@@ -57,6 +58,7 @@ def readable_hash(ctx: Session, key: bytes) -> Hash | None:
     group=HASH,
     flags=READONLY | FAST,
     key_flags=RO | ACCESS,
+    memory=Memory.BOUNDED,
     since="2.0.0",
     complexity="O(1)",
     summary="Return the value of a field of a hash.",
@@ -76,6 +78,7 @@ def hget(ctx: Session, argv: list[bytes]) -> Reply:
     group=HASH,
     flags=READONLY | FAST,
     key_flags=RO | ACCESS,
+    memory=Memory.READS,
     since="2.0.0",
     complexity="O(N) for N fields",
     summary="Return the values of several fields of a hash.",
@@ -102,6 +105,7 @@ def values_of(ctx: Session, found: Hash, fields: list[bytes], now_ms: int) -> Re
     group=HASH,
     flags=READONLY,
     key_flags=RO | ACCESS,
+    memory=Memory.READS,
     since="2.0.0",
     complexity="O(N) for N fields",
     summary="Return all fields of a hash with their values.",
@@ -146,6 +150,7 @@ def _add_entry(reply: CheckedReply, form: int, field: bytes, value: bytes) -> No
     group=HASH,
     flags=READONLY,
     key_flags=RO | ACCESS,
+    memory=Memory.READS,
     since="2.0.0",
     complexity="O(N) for N fields",
     summary="Return all field names of a hash.",
@@ -164,6 +169,7 @@ def hkeys(ctx: Session, argv: list[bytes]) -> Reply:
     group=HASH,
     flags=READONLY,
     key_flags=RO | ACCESS,
+    memory=Memory.READS,
     since="2.0.0",
     complexity="O(N) for N fields",
     summary="Return the values of all fields of a hash.",
@@ -182,6 +188,7 @@ def hvals(ctx: Session, argv: list[bytes]) -> Reply:
     group=HASH,
     flags=READONLY | FAST,
     key_flags=RO,
+    memory=Memory.READS,
     since="2.0.0",
     complexity="O(1)",
     summary="Return the number of fields of a hash.",
@@ -197,6 +204,7 @@ def hlen(ctx: Session, argv: list[bytes]) -> Reply:
     group=HASH,
     flags=READONLY | FAST,
     key_flags=RO,
+    memory=Memory.READS,
     since="2.0.0",
     complexity="O(1)",
     summary="Check whether a field exists in a hash.",
@@ -212,6 +220,7 @@ def hexists(ctx: Session, argv: list[bytes]) -> Reply:
     group=HASH,
     flags=READONLY | FAST,
     key_flags=RO,
+    memory=Memory.READS,
     since="3.2.0",
     complexity="O(1)",
     summary="Return the length in bytes of a hash field's value.",
@@ -227,6 +236,7 @@ def hstrlen(ctx: Session, argv: list[bytes]) -> Reply:
     group=HASH,
     flags=READONLY,
     key_flags=RO | ACCESS,
+    memory=Memory.READS,
     since="6.2.0",
     complexity="O(N) for N fields returned",
     summary="Return random fields of a hash.",
@@ -275,6 +285,7 @@ def _sample_with_repetition(ctx: Session, found: Hash, count: int, form: int) ->
     group=HASH,
     flags=READONLY,
     key_flags=RO | ACCESS,
+    memory=Memory.READS,
     since="2.8.0",
     complexity="O(1) per call, O(N) for a whole iteration over N fields",
     summary="Iterate over the fields of a hash.",

@@ -19,6 +19,7 @@ from redoubt.command_table.declare import (
     Handler,
     command,
 )
+from redoubt.command_table.memory_use import Memory
 from redoubt.commands.json.memory import CommandQuery
 from redoubt.commands.lookup import WRONG_TYPE, read
 from redoubt.data.encodings.json_text import JsonError
@@ -47,9 +48,10 @@ def json_command(
 ) -> Callable[[Handler], Handler]:
     """Declare the command JSON.NAME."""
     key_flags = RW | ACCESS | UPDATE if flags & WRITE else RO | ACCESS
+    memory = Memory.STORES if flags & DENYOOM else Memory.BOUNDED  # `json/memory.py` has the checks.
     return command(
         f"JSON.{name}", line, group="json", flags=flags, key_flags=key_flags, since="8.0.0",
-        complexity=complexity, summary=summary, arity=arity,
+        memory=memory, complexity=complexity, summary=summary, arity=arity,
     )  # fmt: skip
 
 

@@ -11,6 +11,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from redoubt.command_table.declare import FAST, READONLY, SERVER, WRITE, command
+from redoubt.command_table.memory_use import Memory
 from redoubt.command_table.tips import TO_ALL_SHARDS
 from redoubt.commands.arguments import SYNTAX_ERROR
 from redoubt.commands.lookup import database_number, database_of
@@ -25,6 +26,7 @@ if TYPE_CHECKING:
     "DBSIZE",
     group=SERVER,
     flags=READONLY | FAST,
+    memory=Memory.READS,
     since="1.0.0",
     complexity="O(1)",
     summary="Count the keys in the selected database.",
@@ -40,6 +42,7 @@ def dbsize(ctx: Session, argv: list[bytes]) -> Reply:
     "[ASYNC | SYNC]",
     group=SERVER,
     flags=WRITE,
+    memory=Memory.BOUNDED,
     since="1.0.0",
     complexity="O(N) for N keys",
     summary="Delete all keys in the selected database.",
@@ -58,6 +61,7 @@ def flushdb(ctx: Session, argv: list[bytes]) -> Reply:
     "[ASYNC | SYNC]",
     group=SERVER,
     flags=WRITE,
+    memory=Memory.BOUNDED,
     since="1.0.0",
     complexity="O(N) for N keys",
     summary="Delete all keys in all databases.",
@@ -87,6 +91,7 @@ def _sync_free_buckets(ctx: Session, argv: list[bytes]) -> int:
     "index1:integer index2:integer",
     group=SERVER,
     flags=WRITE | FAST,
+    memory=Memory.BOUNDED,
     since="4.0.0",
     complexity="O(1)",
     summary="Exchange the contents of two databases.",

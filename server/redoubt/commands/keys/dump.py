@@ -24,6 +24,7 @@ from redoubt.command_table.declare import (
     WRITE,
     command,
 )
+from redoubt.command_table.memory_use import Memory
 from redoubt.command_table.replica_guard import NEEDS_MODULES
 from redoubt.command_table.tips import NONDETERMINISTIC
 from redoubt.commands.arguments import Arguments, integer
@@ -78,6 +79,7 @@ INVALID_FREQUENCY: Final = b"ERR Invalid FREQ value, must be >= 0 and <= 255"
     group=GENERIC,
     flags=READONLY,
     key_flags=RO | ACCESS,
+    memory=Memory.READS,
     since="2.6.0",
     complexity="O(N) for N bytes",
     summary="Serialize the value of a key in the format that RESTORE reads.",
@@ -142,6 +144,7 @@ _USAGE: Final = (
     group=GENERIC,
     flags=WRITE | DENYOOM,
     key_flags=OW | UPDATE,
+    memory=Memory.BUILDS,
     since="2.6.0",
     complexity="O(N) for N bytes",
     categories=("keyspace", "dangerous"),
@@ -214,6 +217,7 @@ def restore_(ctx: Session, argv: list[bytes]) -> Reply:
     group="server",
     flags=WRITE | DENYOOM | ASKING,
     key_flags=OW | UPDATE,
+    memory=Memory.BUILDS,
     since="3.0.0",
     complexity="O(N) for N bytes",
     categories=("keyspace", "dangerous"),

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Final
 
 from redoubt.clients.keyspace_events import EVENT_GENERIC
 from redoubt.command_table.declare import ACCESS, FAST, GENERIC, READONLY, RO, RW, UPDATE, WRITE, command
+from redoubt.command_table.memory_use import Memory
 from redoubt.command_table.tips import NONDETERMINISTIC
 from redoubt.commands.arguments import integer
 from redoubt.commands.keys.generic import count_lookup
@@ -34,6 +35,7 @@ _NO_EXPIRY: Final = -1
     group=GENERIC,
     flags=WRITE | FAST,
     key_flags=RW | UPDATE,
+    memory=Memory.ACCUMULATES,
     since="1.0.0",
     complexity="O(1)",
     summary="Set the TTL of a key in seconds.",
@@ -48,6 +50,7 @@ def expire(ctx: Session, argv: list[bytes]) -> Reply:
     group=GENERIC,
     flags=WRITE | FAST,
     key_flags=RW | UPDATE,
+    memory=Memory.ACCUMULATES,
     since="2.6.0",
     complexity="O(1)",
     summary="Set the TTL of a key in milliseconds.",
@@ -62,6 +65,7 @@ def pexpire(ctx: Session, argv: list[bytes]) -> Reply:
     group=GENERIC,
     flags=WRITE | FAST,
     key_flags=RW | UPDATE,
+    memory=Memory.ACCUMULATES,
     since="1.2.0",
     complexity="O(1)",
     summary="Make a key expire at a Unix time in seconds.",
@@ -76,6 +80,7 @@ def expireat(ctx: Session, argv: list[bytes]) -> Reply:
     group=GENERIC,
     flags=WRITE | FAST,
     key_flags=RW | UPDATE,
+    memory=Memory.ACCUMULATES,
     since="2.6.0",
     complexity="O(1)",
     summary="Make a key expire at a Unix time in milliseconds.",
@@ -148,6 +153,7 @@ def _conditions_hold(conditions: list[bytes], current_ms: int, due_ms: int) -> b
     group=GENERIC,
     flags=WRITE | FAST,
     key_flags=RW | UPDATE,
+    memory=Memory.BOUNDED,
     since="2.2.0",
     complexity="O(1)",
     summary="Remove the TTL of a key.",
@@ -165,6 +171,7 @@ def persist(ctx: Session, argv: list[bytes]) -> Reply:
     group=GENERIC,
     flags=READONLY | FAST,
     key_flags=RO | ACCESS,
+    memory=Memory.BOUNDED,
     since="1.0.0",
     complexity="O(1)",
     summary="Return the remaining TTL of a key in seconds.",
@@ -180,6 +187,7 @@ def ttl(ctx: Session, argv: list[bytes]) -> Reply:
     group=GENERIC,
     flags=READONLY | FAST,
     key_flags=RO | ACCESS,
+    memory=Memory.READS,
     since="2.6.0",
     complexity="O(1)",
     summary="Return the remaining TTL of a key in milliseconds.",
@@ -195,6 +203,7 @@ def pttl(ctx: Session, argv: list[bytes]) -> Reply:
     group=GENERIC,
     flags=READONLY | FAST,
     key_flags=RO | ACCESS,
+    memory=Memory.READS,
     since="7.0.0",
     complexity="O(1)",
     summary="Return the Unix time in seconds at which a key expires.",
@@ -209,6 +218,7 @@ def expiretime(ctx: Session, argv: list[bytes]) -> Reply:
     group=GENERIC,
     flags=READONLY | FAST,
     key_flags=RO | ACCESS,
+    memory=Memory.READS,
     since="7.0.0",
     complexity="O(1)",
     summary="Return the Unix time in milliseconds at which a key expires.",

@@ -12,6 +12,7 @@ import re
 from typing import TYPE_CHECKING, Final
 
 from redoubt.command_table.declare import GENERIC, READONLY, command
+from redoubt.command_table.memory_use import Memory
 from redoubt.commands.arguments import Arguments
 from redoubt.commands.reply_size import CheckedReply
 from redoubt.data.algorithms.glob import Glob
@@ -96,6 +97,7 @@ def parse_scan_option(arguments: Arguments, options: ScanOptions, extra_option: 
     "cursor [MATCH pattern] [COUNT count] [TYPE type]",
     group=GENERIC,
     flags=READONLY,
+    memory=Memory.READS,
     since="2.8.0",
     complexity="O(1) per call, O(N) for a whole iteration over N keys",
     summary="Iterate over the keys of the selected database with a cursor.",
@@ -135,6 +137,7 @@ def _live_keys(ctx: Session, keys: list[bytes]) -> list[bytes]:
     "pattern",
     group=GENERIC,
     flags=READONLY,
+    memory=Memory.READS,
     since="1.0.0",
     complexity="O(N) for N keys",
     summary="Return all keys that match a glob pattern.",
@@ -161,6 +164,7 @@ def keys(ctx: Session, argv: list[bytes]) -> Reply:
     "RANDOMKEY",
     group=GENERIC,
     flags=READONLY,
+    memory=Memory.READS,
     since="1.0.0",
     complexity="O(1)",
     tips=("request_policy:all_shards", "response_policy:special", "nondeterministic_output"),

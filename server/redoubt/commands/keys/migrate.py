@@ -22,6 +22,7 @@ from redoubt.command_table.declare import (
     KeySpec,
     command,
 )
+from redoubt.command_table.memory_use import Memory
 from redoubt.command_table.tips import NONDETERMINISTIC
 from redoubt.commands.arguments import Arguments, integer
 from redoubt.commands.keys.key_transfer import NOT_WRITTEN, MigrateTarget, Transfer, Transfers
@@ -86,6 +87,7 @@ class MigrateOptions:
     group=GENERIC,
     flags=WRITE,
     key_flags=RW | ACCESS | DELETE,
+    memory=Memory.BOUNDED,
     since="2.6.0",
     complexity="O(N) for N bytes",
     categories=("keyspace", "dangerous"),

@@ -11,6 +11,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from redoubt.command_table.declare import GENERIC, READONLY, RO, command, container
+from redoubt.command_table.memory_use import Memory
 from redoubt.command_table.tips import NONDETERMINISTIC
 from redoubt.data.keyspace.access_hints import accessed_ms, frequency_of
 from redoubt.data.native.buckets.ranks import RANK_FREQUENCY
@@ -38,6 +39,7 @@ container("OBJECT", group=GENERIC, since="2.2.3", summary="Inspect how a key is 
     group=GENERIC,
     flags=READONLY,
     key_flags=RO,
+    memory=Memory.READS,
     since="2.2.3",
     complexity="O(1)",
     summary="Return the name of the encoding of a key's value.",
@@ -54,6 +56,7 @@ def object_encoding(ctx: Session, argv: list[bytes]) -> Reply:
     group=GENERIC,
     flags=READONLY,
     key_flags=RO,
+    memory=Memory.READS,
     since="2.2.3",
     complexity="O(1)",
     summary="Return the reference count of a value, which is always 1.",
@@ -69,6 +72,7 @@ def object_refcount(ctx: Session, argv: list[bytes]) -> Reply:
     group=GENERIC,
     flags=READONLY,
     key_flags=RO,
+    memory=Memory.READS,
     since="2.2.3",
     complexity="O(1)",
     summary="Return the idle time of a key in seconds. Without an LRU or LRM policy, the keys of a hash "
@@ -90,6 +94,7 @@ def object_idletime(ctx: Session, argv: list[bytes]) -> Reply:
     group=GENERIC,
     flags=READONLY,
     key_flags=RO,
+    memory=Memory.READS,
     since="4.0.0",
     complexity="O(1)",
     summary="Return the logarithmic access counter of the key (LFU policies only).",

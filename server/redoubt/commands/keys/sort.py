@@ -34,6 +34,7 @@ from redoubt.command_table.declare import (
     command,
 )
 from redoubt.command_table.gates import GATE_ACL
+from redoubt.command_table.memory_use import Memory
 from redoubt.commands.arguments import Arguments, is_zero, loose_number
 from redoubt.commands.lookup import WRONG_TYPE, read
 from redoubt.commands.reply_size import (
@@ -297,6 +298,7 @@ def _elements(found: Structure, first: int, past: int) -> list[bytes]:
     " [STORE destination:key]",
     group=GENERIC,
     flags=WRITE | DENYOOM,
+    memory=Memory.BUILDS,
     since="1.0.0",
     categories=_CATEGORIES,
     key_specs=[_ELEMENTS, _PATTERNS, _TARGET],
@@ -318,6 +320,7 @@ def sort(ctx: Session, argv: list[bytes]) -> Reply:
     "key [BY pattern] [LIMIT offset count] [GET pattern [GET pattern ...]] [ASC | DESC] [ALPHA]",
     group=GENERIC,
     flags=READONLY,
+    memory=Memory.READS,
     since="7.0.0",
     categories=_CATEGORIES,
     key_specs=[_ELEMENTS, _PATTERNS],

@@ -25,6 +25,7 @@ from redoubt.command_table.declare import (
     WRITE,
     command,
 )
+from redoubt.command_table.memory_use import Memory
 from redoubt.commands.arguments import Arguments
 from redoubt.commands.lists.list import move_from, mpop_from, pop, writable_list
 from redoubt.commands.timeouts import deadline_of
@@ -105,6 +106,7 @@ class MoveWaiter(KeyWaiter):
     group=LIST,
     flags=WRITE | BLOCKING,
     key_flags=RW | ACCESS | DELETE,
+    memory=Memory.BOUNDED,
     since="2.0.0",
     complexity="O(N) for N keys",
     summary="Pop the head of the first non-empty list. Block while all lists are empty.",
@@ -119,6 +121,7 @@ def blpop(ctx: Session, argv: list[bytes]) -> Reply:
     group=LIST,
     flags=WRITE | BLOCKING,
     key_flags=RW | ACCESS | DELETE,
+    memory=Memory.BOUNDED,
     since="2.0.0",
     complexity="O(N) for N keys",
     summary="Pop the tail of the first non-empty list. Block while all lists are empty.",
@@ -153,6 +156,7 @@ def pop_one(ctx: Session, key: bytes, found: TextList, is_first: bool) -> Reply:
     group=LIST,
     flags=WRITE | BLOCKING,
     key_flags=RW | ACCESS | DELETE,
+    memory=Memory.BOUNDED,
     since="7.0.0",
     complexity="O(N+M) for N keys and M elements returned",
     summary="Pop elements from the first non-empty list. Block while all lists are empty.",
@@ -176,6 +180,7 @@ def blmpop(ctx: Session, argv: list[bytes]) -> Reply:
     group=LIST,
     flags=WRITE | DENYOOM | DRAINS | BLOCKING,
     key_flags=(RW | ACCESS | DELETE, RW | INSERT),
+    memory=Memory.STORES,
     since="6.2.0",
     complexity="O(1)",
     summary="Move an element between lists like LMOVE. Block while the source is empty.",
@@ -193,6 +198,7 @@ def blmove(ctx: Session, argv: list[bytes]) -> Reply:
     group=LIST,
     flags=WRITE | DENYOOM | DRAINS | BLOCKING,
     key_flags=(RW | ACCESS | DELETE, RW | INSERT),
+    memory=Memory.STORES,
     since="2.2.0",
     complexity="O(1)",
     summary="Move an element between lists like RPOPLPUSH. Block while the source is empty.",

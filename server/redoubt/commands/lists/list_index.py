@@ -22,6 +22,7 @@ from redoubt.command_table.declare import (
     WRITE,
     command,
 )
+from redoubt.command_table.memory_use import Memory
 from redoubt.commands.arguments import SYNTAX_ERROR, Arguments, integer, is_keyword
 from redoubt.commands.lists.list import writable_list
 from redoubt.commands.lists.list_reply import range_reply
@@ -63,6 +64,7 @@ def bounds(start: int, stop: int, total: int) -> tuple[int, int]:
     group=LIST,
     flags=READONLY,
     key_flags=RO | ACCESS,
+    memory=Memory.READS,
     since="1.0.0",
     complexity="O(S+N) for N elements returned at a distance of S from the nearest end",
     summary="Return the list elements between two indexes.",
@@ -82,6 +84,7 @@ def lrange(ctx: Session, argv: list[bytes]) -> Reply:
     group=LIST,
     flags=READONLY | FAST,
     key_flags=RO,
+    memory=Memory.READS,
     since="1.0.0",
     complexity="O(1)",
     summary="Count the elements of a list.",
@@ -97,6 +100,7 @@ def llen(ctx: Session, argv: list[bytes]) -> Reply:
     group=LIST,
     flags=READONLY,
     key_flags=RO | ACCESS,
+    memory=Memory.READS,
     since="1.0.0",
     complexity="O(N) for a distance of N from the nearest end",
     summary="Return the list element at an index.",
@@ -114,6 +118,7 @@ def lindex(ctx: Session, argv: list[bytes]) -> Reply:
     group=LIST,
     flags=READONLY,
     key_flags=RO | ACCESS,
+    memory=Memory.READS,
     since="6.0.6",
     complexity="O(N) for N elements",
     summary="Find the indexes at which an element occurs in a list.",
@@ -147,6 +152,7 @@ def lpos(ctx: Session, argv: list[bytes]) -> Reply:
     group=LIST,
     flags=WRITE | DENYOOM,
     key_flags=RW | UPDATE,
+    memory=Memory.STORES,
     since="1.0.0",
     complexity="O(N) for a distance of N from the nearest end",
     summary="Replace the list element at an index.",
@@ -174,6 +180,7 @@ def lset(ctx: Session, argv: list[bytes]) -> Reply:
     group=LIST,
     flags=WRITE | DENYOOM,
     key_flags=RW | INSERT,
+    memory=Memory.STORES,
     since="2.2.0",
     complexity="O(N) for N elements before the pivot",
     summary="Insert an element into a list before or after a pivot element.",
@@ -201,6 +208,7 @@ def linsert(ctx: Session, argv: list[bytes]) -> Reply:
     group=LIST,
     flags=WRITE,
     key_flags=RW | DELETE,
+    memory=Memory.BOUNDED,
     since="1.0.0",
     complexity="O(N) for N elements",
     summary="Remove occurrences of an element from a list.",
@@ -231,6 +239,7 @@ def lrem(ctx: Session, argv: list[bytes]) -> Reply:
     group=LIST,
     flags=WRITE,
     key_flags=RW | DELETE,
+    memory=Memory.BOUNDED,
     since="1.0.0",
     complexity="O(N) for N elements removed",
     summary="Trim a list to the elements between two indexes.",

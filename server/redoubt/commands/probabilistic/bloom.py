@@ -21,6 +21,7 @@ from redoubt.command_table.declare import (
     WRITE,
     command,
 )
+from redoubt.command_table.memory_use import Memory
 from redoubt.command_table.type_catalog import BLOOM_INFO
 from redoubt.commands.arguments import (
     Arguments,
@@ -61,6 +62,7 @@ def writable_filter(ctx: Session, key: bytes) -> BloomFilter | None:
     group=BLOOM,
     flags=WRITE | DENYOOM | FAST,
     key_flags=RW | INSERT,
+    memory=Memory.STORES,
     since="8.0.0",
     complexity="O(1)",
     summary="Create an empty Bloom filter.",
@@ -80,6 +82,7 @@ def bf_reserve(ctx: Session, argv: list[bytes]) -> Reply:
     group=BLOOM,
     flags=WRITE | DENYOOM | FAST,
     key_flags=RW | INSERT,
+    memory=Memory.STORES,
     since="8.0.0",
     complexity="O(K) for K hash functions",
     summary="Add an item to a Bloom filter. A missing key is created.",
@@ -97,6 +100,7 @@ def bf_add(ctx: Session, argv: list[bytes]) -> Reply:
     group=BLOOM,
     flags=WRITE | DENYOOM | FAST,
     key_flags=RW | INSERT,
+    memory=Memory.STORES,
     since="8.0.0",
     complexity="O(K * N) for K hash functions and N items",
     summary="Add items to a Bloom filter. A missing key is created.",
@@ -112,6 +116,7 @@ def bf_madd(ctx: Session, argv: list[bytes]) -> Reply:
     group=BLOOM,
     flags=WRITE | DENYOOM | FAST,
     key_flags=RW | INSERT,
+    memory=Memory.STORES,
     since="8.0.0",
     complexity="O(K * N) for K hash functions and N items",
     summary="Add items to a Bloom filter. A missing key is created with the given parameters.",
@@ -128,6 +133,7 @@ def bf_insert(ctx: Session, argv: list[bytes]) -> Reply:
     group=BLOOM,
     flags=READONLY | FAST,
     key_flags=RO | ACCESS,
+    memory=Memory.READS,
     since="8.0.0",
     complexity="O(K) for K hash functions",
     summary="Return whether a Bloom filter may contain an item.",
@@ -142,6 +148,7 @@ def bf_exists(ctx: Session, argv: list[bytes]) -> Reply:
     group=BLOOM,
     flags=READONLY | FAST,
     key_flags=RO | ACCESS,
+    memory=Memory.READS,
     since="8.0.0",
     complexity="O(K * N) for K hash functions and N items",
     summary="Return whether a Bloom filter may contain each item.",
@@ -157,6 +164,7 @@ def bf_mexists(ctx: Session, argv: list[bytes]) -> Reply:
     group=BLOOM,
     flags=READONLY | FAST,
     key_flags=RO | ACCESS,
+    memory=Memory.READS,
     since="8.0.0",
     complexity="O(1)",
     summary="Count the items that were new to a Bloom filter.",

@@ -23,6 +23,7 @@ from redoubt.command_table.declare import (
     WRONG_ARITY,
     command,
 )
+from redoubt.command_table.memory_use import Memory
 from redoubt.commands.arguments import (
     integer,
     upper,
@@ -56,6 +57,7 @@ _SUB_FILTER_BYTES: Final = 64
     group=BLOOM,
     flags=READONLY | FAST,
     key_flags=RO | ACCESS,
+    memory=Memory.READS,
     since="8.0.0",
     complexity="O(1)",
     summary="Describe a Bloom filter.",
@@ -86,6 +88,7 @@ def bf_info(ctx: Session, argv: list[bytes]) -> Reply:
     group=BLOOM,
     flags=READONLY | FAST,
     key_flags=RO | ACCESS,
+    memory=Memory.READS,
     since="8.0.0",
     complexity="O(N) for N sub-filters",
     summary="Describe each sub-filter of a Bloom filter.",
@@ -105,6 +108,7 @@ def bf_debug(ctx: Session, argv: list[bytes]) -> Reply:
     group=BLOOM,
     flags=READONLY,
     key_flags=RO | ACCESS,
+    memory=Memory.READS,
     since="8.0.0",
     complexity="O(N) for N bytes",
     summary="Read the next chunk of a Bloom filter, for BF.LOADCHUNK.",
@@ -127,6 +131,7 @@ def bf_scandump(ctx: Session, argv: list[bytes]) -> Reply:
     group=BLOOM,
     flags=WRITE | DENYOOM,
     key_flags=RW | UPDATE,
+    memory=Memory.STORES,
     since="8.0.0",
     complexity="O(N) for N bytes",
     summary="Restore a chunk of a Bloom filter from BF.SCANDUMP.",

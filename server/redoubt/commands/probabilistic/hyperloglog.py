@@ -27,6 +27,7 @@ from redoubt.command_table.declare import (
     KeySpec,
     command,
 )
+from redoubt.command_table.memory_use import Memory
 from redoubt.commands.arguments import is_keyword
 from redoubt.commands.lookup import read_text, writable_text
 from redoubt.data.algorithms import hyperloglog as hll
@@ -89,6 +90,7 @@ def _end_edit(ctx: Session, key: bytes, editable: GrowableText, size_before: int
     group=HYPERLOGLOG,
     flags=WRITE | DENYOOM | FAST,
     key_flags=RW | INSERT,
+    memory=Memory.STORES,
     since="2.8.9",
     complexity="O(1) for each element",
     summary="Add elements to a HyperLogLog. A missing key is created.",
@@ -115,6 +117,7 @@ def pfadd(ctx: Session, argv: list[bytes]) -> Reply:
     group=HYPERLOGLOG,
     flags=READONLY | MAY_REPLICATE,
     key_flags=RW | ACCESS,
+    memory=Memory.READS,
     since="2.8.9",
     complexity="O(1) for one key, O(N) for N keys",
     summary="Estimate the number of distinct elements in the union of HyperLogLogs.",
@@ -157,6 +160,7 @@ def _union(ctx: Session, argv: list[bytes]) -> tuple[bytearray, bool]:
     "destkey:key [sourcekey:key [sourcekey:key ...]]",
     group=HYPERLOGLOG,
     flags=WRITE | DENYOOM,
+    memory=Memory.STORES,
     since="2.8.9",
     complexity="O(N) for N HyperLogLogs",
     key_specs=[KeySpec(RW | ACCESS | INSERT, index=1), KeySpec(RO | ACCESS, index=2, last=-1)],
@@ -185,6 +189,7 @@ def pfmerge(ctx: Session, argv: list[bytes]) -> Reply:
     group=HYPERLOGLOG,
     flags=WRITE | DENYOOM | ADMIN,
     key_flags=RW | ACCESS,
+    memory=Memory.STORES,
     since="2.8.9",
     complexity="O(N) for N registers",
     summary="Inspect or convert a HyperLogLog for tests: ENCODING, DECODE, GETREG, TODENSE or SIMD.",
@@ -224,6 +229,7 @@ def _switch_vectors(word: bytes) -> Reply:
     "PFSELFTEST",
     group=HYPERLOGLOG,
     flags=ADMIN,
+    memory=Memory.BOUNDED,
     since="2.8.9",
     complexity="O(1)",
     summary="Test the sparse and dense HyperLogLog encodings and the accuracy of estimates.",

@@ -23,6 +23,7 @@ from redoubt.command_table.declare import (
     WRITE,
     command,
 )
+from redoubt.command_table.memory_use import Memory
 from redoubt.command_table.tips import ANY_ORDER
 from redoubt.commands.arguments import NEGATIVE_LIMIT, NO_KEYS, Arguments
 from redoubt.commands.lookup import require_loadable
@@ -157,6 +158,7 @@ def _store(ctx: Session, argv: list[bytes], kind: int, event: bytes) -> int:
     group=SET,
     flags=READONLY,
     key_flags=RO | ACCESS,
+    memory=Memory.READS,
     since="1.0.0",
     complexity="O(N*M) for N members of the smallest of M sets",
     summary="Return the intersection of sets.",
@@ -172,6 +174,7 @@ def sinter(ctx: Session, argv: list[bytes]) -> Reply:
     group=SET,
     flags=READONLY,
     key_flags=RO | ACCESS,
+    memory=Memory.READS,
     since="1.0.0",
     complexity="O(N) for N members of all sets",
     summary="Return the union of sets.",
@@ -187,6 +190,7 @@ def sunion(ctx: Session, argv: list[bytes]) -> Reply:
     group=SET,
     flags=READONLY,
     key_flags=RO | ACCESS,
+    memory=Memory.READS,
     since="1.0.0",
     complexity="O(N*M) for N members of the first of M sets",
     summary="Return the members of the first set that are in none of the other sets.",
@@ -202,6 +206,7 @@ def sdiff(ctx: Session, argv: list[bytes]) -> Reply:
     group=SET,
     flags=WRITE | DENYOOM,
     key_flags=(OW | UPDATE, RO | ACCESS),
+    memory=Memory.BUILDS,
     since="1.0.0",
     complexity="O(N*M) for N members of the smallest of M sets",
     summary="Store the intersection of sets at a destination key.",
@@ -216,6 +221,7 @@ def sinterstore(ctx: Session, argv: list[bytes]) -> Reply:
     group=SET,
     flags=WRITE | DENYOOM,
     key_flags=(OW | UPDATE, RO | ACCESS),
+    memory=Memory.BUILDS,
     since="1.0.0",
     complexity="O(N) for N members of all sets",
     summary="Store the union of sets at a destination key.",
@@ -230,6 +236,7 @@ def sunionstore(ctx: Session, argv: list[bytes]) -> Reply:
     group=SET,
     flags=WRITE | DENYOOM,
     key_flags=(OW | UPDATE, RO | ACCESS),
+    memory=Memory.BUILDS,
     since="1.0.0",
     complexity="O(N*M) for N members of the first of M sets",
     summary="Store the result of SDIFF at a destination key.",
@@ -244,6 +251,7 @@ def sdiffstore(ctx: Session, argv: list[bytes]) -> Reply:
     group=SET,
     flags=READONLY,
     key_flags=RO | ACCESS,
+    memory=Memory.READS,
     since="7.0.0",
     complexity="O(N*M) for N members of the smallest of M sets",
     summary="Count the members in the intersection of sets, up to an optional limit.",

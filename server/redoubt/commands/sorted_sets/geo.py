@@ -21,6 +21,7 @@ from redoubt.command_table.declare import (
     WRITE,
     command,
 )
+from redoubt.command_table.memory_use import Memory
 from redoubt.commands.arguments import Arguments, number
 from redoubt.commands.portions import run_in_portions
 from redoubt.commands.reply_size import CheckedReply
@@ -83,6 +84,7 @@ def distance_reply(metres: float, unit_m: float) -> bytes:
     group=GEO,
     flags=WRITE | DENYOOM,
     key_flags=RW | UPDATE,
+    memory=Memory.STORES,
     since="3.2.0",
     complexity="O(log N) for each member",
     summary="Add members with their coordinates to a geospatial index, or update the coordinates.",
@@ -118,6 +120,7 @@ def geoadd(ctx: Session, argv: list[bytes]) -> Reply:
     group=GEO,
     flags=READONLY,
     key_flags=RO | ACCESS,
+    memory=Memory.READS,
     since="3.2.0",
     complexity="O(1) for each member",
     summary="Return the coordinates of members as longitude and latitude.",
@@ -137,6 +140,7 @@ def geopos(ctx: Session, argv: list[bytes]) -> Reply:
     group=GEO,
     flags=READONLY,
     key_flags=RO | ACCESS,
+    memory=Memory.READS,
     since="3.2.0",
     complexity="O(1) for each member",
     summary="Return the coordinates of members as standard geohash strings.",
@@ -156,6 +160,7 @@ def geohash_(ctx: Session, argv: list[bytes]) -> Reply:
     group=GEO,
     flags=READONLY,
     key_flags=RO | ACCESS,
+    memory=Memory.READS,
     since="3.2.0",
     complexity="O(1)",
     summary="Return the distance between two members.",

@@ -23,6 +23,7 @@ from redoubt.command_table.declare import (
     WRITE,
     command,
 )
+from redoubt.command_table.memory_use import Memory
 from redoubt.commands.arguments import Arguments
 from redoubt.commands.lookup import INT_MAX, INT_MIN
 from redoubt.commands.reply_size import CheckedReply
@@ -263,6 +264,7 @@ class Search:
     group=GEO,
     flags=READONLY,
     key_flags=RO | ACCESS,
+    memory=Memory.READS,
     since="6.2.0",
     complexity=_SEARCH_COMPLEXITY,
     arity=-7,
@@ -285,6 +287,7 @@ def geosearch(ctx: Session, argv: list[bytes]) -> Reply:
     group=GEO,
     flags=WRITE | DENYOOM,
     key_flags=(OW | UPDATE, RO | ACCESS),
+    memory=Memory.BUILDS,
     since="6.2.0",
     complexity=_SEARCH_COMPLEXITY,
     arity=-8,
@@ -305,6 +308,7 @@ def geosearchstore(ctx: Session, argv: list[bytes]) -> Reply:
     group=GEO,
     flags=WRITE | DENYOOM,
     key_flags=(RO | ACCESS, OW | UPDATE),
+    memory=Memory.BUILDS,
     since="3.2.0",
     complexity=_SEARCH_COMPLEXITY,
     summary="Find members within a radius of a coordinate, and optionally store the result.",
@@ -320,6 +324,7 @@ def georadius(ctx: Session, argv: list[bytes]) -> Reply:
     group=GEO,
     flags=READONLY,
     key_flags=RO | ACCESS,
+    memory=Memory.READS,
     since="3.2.10",
     complexity=_SEARCH_COMPLEXITY,
     summary="Find members within a radius of a coordinate (read-only).",
@@ -345,6 +350,7 @@ def _around_point(ctx: Session, argv: list[bytes], may_store: bool) -> Reply:
     group=GEO,
     flags=WRITE | DENYOOM,
     key_flags=(RO | ACCESS, OW | UPDATE),
+    memory=Memory.BUILDS,
     since="3.2.0",
     complexity=_SEARCH_COMPLEXITY,
     summary="Find members within a radius of another member, and optionally store the result.",
@@ -360,6 +366,7 @@ def georadiusbymember(ctx: Session, argv: list[bytes]) -> Reply:
     group=GEO,
     flags=READONLY,
     key_flags=RO | ACCESS,
+    memory=Memory.READS,
     since="3.2.10",
     complexity=_SEARCH_COMPLEXITY,
     summary="Find members within a radius of another member (read-only).",

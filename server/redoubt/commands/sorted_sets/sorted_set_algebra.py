@@ -28,6 +28,7 @@ from redoubt.command_table.declare import (
     WRITE,
     command,
 )
+from redoubt.command_table.memory_use import Memory
 from redoubt.commands.arguments import NEGATIVE_LIMIT, Arguments
 from redoubt.commands.lookup import WRONG_TYPE, read
 from redoubt.commands.reply_size import CheckedReply
@@ -316,6 +317,7 @@ def _result(combination: Combination, kind: int) -> ScoredResult:
     group=SORTED_SET,
     flags=READONLY,
     key_flags=RO | ACCESS,
+    memory=Memory.READS,
     since="6.2.0",
     complexity="O(N + M*log M) for N members of all sets and M of the result",
     summary="Return the union of sorted sets with aggregated scores.",
@@ -331,6 +333,7 @@ def zunion(ctx: Session, argv: list[bytes]) -> Reply:
     group=SORTED_SET,
     flags=READONLY,
     key_flags=RO | ACCESS,
+    memory=Memory.READS,
     since="6.2.0",
     complexity="O(N*K + M*log M) for N members of the smallest of K sets, M returned",
     summary="Return the intersection of sorted sets with aggregated scores.",
@@ -345,6 +348,7 @@ def zinter(ctx: Session, argv: list[bytes]) -> Reply:
     group=SORTED_SET,
     flags=READONLY,
     key_flags=RO | ACCESS,
+    memory=Memory.READS,
     since="6.2.0",
     complexity="O(N + M*log M) for N members of all sets and M of the result",
     summary="Return the members of the first sorted set that are in none of the others.",
@@ -360,6 +364,7 @@ def zdiff(ctx: Session, argv: list[bytes]) -> Reply:
     group=SORTED_SET,
     flags=WRITE | DENYOOM,
     key_flags=(OW | UPDATE, RO | ACCESS),
+    memory=Memory.BUILDS,
     since="2.0.0",
     complexity="O(N + M*log M) for N members of all sets and M of the result",
     summary="Store the result of ZUNION at a destination key.",
@@ -375,6 +380,7 @@ def zunionstore(ctx: Session, argv: list[bytes]) -> Reply:
     group=SORTED_SET,
     flags=WRITE | DENYOOM,
     key_flags=(OW | UPDATE, RO | ACCESS),
+    memory=Memory.BUILDS,
     since="2.0.0",
     complexity="O(N*K + M*log M) for N members of the smallest of K sets, M returned",
     summary="Store the result of ZINTER at a destination key.",
@@ -389,6 +395,7 @@ def zinterstore(ctx: Session, argv: list[bytes]) -> Reply:
     group=SORTED_SET,
     flags=WRITE | DENYOOM,
     key_flags=(OW | UPDATE, RO | ACCESS),
+    memory=Memory.BUILDS,
     since="6.2.0",
     complexity="O(N + M*log M) for N members of all sets and M of the result",
     summary="Store the result of ZDIFF at a destination key.",
@@ -403,6 +410,7 @@ def zdiffstore(ctx: Session, argv: list[bytes]) -> Reply:
     group=SORTED_SET,
     flags=READONLY,
     key_flags=RO | ACCESS,
+    memory=Memory.READS,
     since="7.0.0",
     complexity="O(N*K) for N members of the smallest of K sets",
     summary="Count the members in the intersection of sorted sets, up to an optional limit.",

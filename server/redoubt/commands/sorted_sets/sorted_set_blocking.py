@@ -21,6 +21,7 @@ from redoubt.command_table.declare import (
     WRITE,
     command,
 )
+from redoubt.command_table.memory_use import Memory
 from redoubt.commands.arguments import Arguments
 from redoubt.commands.sorted_sets.sorted_set import mpop_from, pop_member, writable_sorted_set
 from redoubt.commands.timeouts import deadline_of
@@ -54,6 +55,7 @@ class MemberWaiter(KeyWaiter):
     group=SORTED_SET,
     flags=WRITE | BLOCKING | FAST,
     key_flags=RW | ACCESS | DELETE,
+    memory=Memory.BOUNDED,
     since="5.0.0",
     complexity="O(log N)",
     summary="Pop the lowest-scored member of the first non-empty sorted set, or block.",
@@ -68,6 +70,7 @@ def bzpopmin(ctx: Session, argv: list[bytes]) -> Reply:
     group=SORTED_SET,
     flags=WRITE | BLOCKING | FAST,
     key_flags=RW | ACCESS | DELETE,
+    memory=Memory.BOUNDED,
     since="5.0.0",
     complexity="O(log N)",
     summary="Pop the highest-scored member of the first non-empty sorted set, or block.",
@@ -99,6 +102,7 @@ def pop_one(ctx: Session, key: bytes, found: SortedSet, is_lowest: bool) -> Repl
     group=SORTED_SET,
     flags=WRITE | BLOCKING,
     key_flags=RW | ACCESS | DELETE,
+    memory=Memory.BOUNDED,
     since="7.0.0",
     complexity="O(K+M*log N) for K keys and M members returned",
     summary="Pop members from the first non-empty sorted set. Block while all are empty.",

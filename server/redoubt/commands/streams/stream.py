@@ -25,6 +25,7 @@ from redoubt.command_table.declare import (
     KeySpec,
     command,
 )
+from redoubt.command_table.memory_use import Memory
 from redoubt.command_table.tips import NONDETERMINISTIC
 from redoubt.commands.arguments import Arguments
 from redoubt.commands.lookup import NO_SUCH_KEY
@@ -169,6 +170,7 @@ class Addition:
     " [<MAXLEN | MINID> [= | ~] threshold [LIMIT count]] <* | id> (field value)...",
     group=STREAM,
     flags=WRITE | DENYOOM | FAST,
+    memory=Memory.STORES,
     since="5.0.0",
     tips=NONDETERMINISTIC,
     key_specs=[KeySpec(RW | UPDATE, index=1)],
@@ -221,6 +223,7 @@ def xadd(ctx: Session, argv: list[bytes]) -> Reply:
     group=STREAM,
     flags=READONLY | FAST,
     key_flags=RO,
+    memory=Memory.READS,
     since="5.0.0",
     complexity="O(1)",
     summary="Return the number of entries of a stream.",
@@ -236,6 +239,7 @@ def xlen(ctx: Session, argv: list[bytes]) -> Reply:
     group=STREAM,
     flags=WRITE | DENYOOM | FAST,
     key_flags=RW | UPDATE,
+    memory=Memory.STORES,
     since="5.0.0",
     complexity="O(1)",
     summary="Set the last ID of a stream, and optionally its other counters.",

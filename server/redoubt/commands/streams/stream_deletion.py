@@ -13,6 +13,7 @@ from mypy_extensions import mypyc_attr
 
 from redoubt.clients.keyspace_events import EVENT_STREAM
 from redoubt.command_table.declare import DELETE, FAST, RW, STREAM, UPDATE, WRITE, command
+from redoubt.command_table.memory_use import Memory
 from redoubt.commands.arguments import Arguments
 from redoubt.commands.streams.stream_arguments import (
     NO_POLICY,
@@ -42,6 +43,7 @@ REFERENCED: Final = 2
     group=STREAM,
     flags=WRITE | FAST,
     key_flags=RW | DELETE,
+    memory=Memory.BOUNDED,
     since="5.0.0",
     complexity="O(N) for N IDs",
     summary="Delete stream entries by ID.",
@@ -118,6 +120,7 @@ class Deletion:
     group=STREAM,
     flags=WRITE | FAST,
     key_flags=RW | DELETE,
+    memory=Memory.BOUNDED,
     since="8.2.0",
     complexity="O(N) for N IDs. DELREF and ACKED check each ID in each consumer group",
     summary="Delete stream entries by ID, with a policy for the consumer groups that refer to the entries.",
@@ -143,6 +146,7 @@ def xdelex(ctx: Session, argv: list[bytes]) -> Reply:
     group=STREAM,
     flags=WRITE | FAST,
     key_flags=RW | UPDATE | DELETE,
+    memory=Memory.BOUNDED,
     since="8.2.0",
     complexity="O(log N) for each ID. DELREF and ACKED check each ID in each consumer group",
     summary="Acknowledge pending entries and delete them from the stream.",

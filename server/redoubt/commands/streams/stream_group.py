@@ -27,6 +27,7 @@ from redoubt.command_table.declare import (
     container,
     wrong_subcommand_arity,
 )
+from redoubt.command_table.memory_use import Memory
 from redoubt.commands.arguments import Arguments
 from redoubt.commands.streams.stream_arguments import (
     c_string,
@@ -109,6 +110,7 @@ def add_consumer(ctx: Session, key: bytes, stream: Stream, group: Group, name: b
     group=STREAM,
     flags=WRITE | DENYOOM,
     key_flags=RW | INSERT,
+    memory=Memory.STORES,
     since="5.0.0",
     complexity="O(1)",
     summary="Create a consumer group that starts reading after the given ID.",
@@ -142,6 +144,7 @@ def xgroup_create(ctx: Session, argv: list[bytes]) -> Reply:
     group=STREAM,
     flags=WRITE,
     key_flags=RW | UPDATE,
+    memory=Memory.BOUNDED,
     since="5.0.0",
     complexity="O(1)",
     summary="Change the ID after which a consumer group continues reading.",
@@ -167,6 +170,7 @@ def xgroup_setid(ctx: Session, argv: list[bytes]) -> Reply:
     group=STREAM,
     flags=WRITE,
     key_flags=RW | DELETE,
+    memory=Memory.BOUNDED,
     since="5.0.0",
     complexity="O(N) for N pending entries",
     summary="Delete a consumer group.",
@@ -189,6 +193,7 @@ def xgroup_destroy(ctx: Session, argv: list[bytes]) -> Reply:
     group=STREAM,
     flags=WRITE | DENYOOM,
     key_flags=RW | INSERT,
+    memory=Memory.STORES,
     since="6.2.0",
     complexity="O(1)",
     summary="Add a consumer to a consumer group.",
@@ -208,6 +213,7 @@ def xgroup_createconsumer(ctx: Session, argv: list[bytes]) -> Reply:
     group=STREAM,
     flags=WRITE,
     key_flags=RW | DELETE,
+    memory=Memory.BOUNDED,
     since="5.0.0",
     complexity="O(N) for N pending entries",
     summary="Delete a consumer and its pending entries from a consumer group.",
@@ -230,6 +236,7 @@ def xgroup_delconsumer(ctx: Session, argv: list[bytes]) -> Reply:
     group=STREAM,
     flags=WRITE | FAST,
     key_flags=RW | UPDATE,
+    memory=Memory.BOUNDED,
     since="5.0.0",
     complexity="O(log N) for each ID",
     summary="Acknowledge entries, removing them from the group's pending entries list.",

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Final
 from mypy_extensions import mypyc_attr
 
 from redoubt.command_table.declare import DENYOOM, FAST, RW, STREAM, UPDATE, WRITE, command
+from redoubt.command_table.memory_use import Memory
 from redoubt.commands.arguments import Arguments
 from redoubt.commands.lookup import NO_SUCH_KEY
 from redoubt.commands.streams.stream_arguments import id_text, strict_id, writable_stream
@@ -102,6 +103,7 @@ def settings_of(ctx: Session, stream: Stream) -> tuple[int, int]:
     group=STREAM,
     flags=WRITE | FAST,
     key_flags=RW | UPDATE,
+    memory=Memory.BOUNDED,
     since="8.6.0",
     complexity="O(N) for N idempotent IDs that a change discards",
     summary="Set how long and how many idempotent IDs a stream remembers. A change discards the current IDs.",
@@ -146,6 +148,7 @@ def _read_setting(arguments: Arguments, name: bytes, previous: int, maximum: int
     group=STREAM,
     flags=WRITE | DENYOOM | FAST,
     key_flags=RW | UPDATE,
+    memory=Memory.STORES,
     since="8.6.2",
     complexity="O(1)",
     summary="Attach an idempotent ID to an existing entry. Replication and the AOF use this command.",

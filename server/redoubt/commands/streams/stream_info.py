@@ -19,6 +19,7 @@ from redoubt.command_table.declare import (
     container,
     wrong_subcommand_arity,
 )
+from redoubt.command_table.memory_use import Memory
 from redoubt.command_table.tips import NONDETERMINISTIC
 from redoubt.commands.arguments import Arguments
 from redoubt.commands.lookup import NO_SUCH_KEY
@@ -55,6 +56,7 @@ def existing_stream(ctx: Session, key: bytes) -> Stream:
     group=STREAM,
     flags=READONLY,
     key_flags=RO | ACCESS,
+    memory=Memory.READS,
     since="5.0.0",
     complexity="O(N) for N idempotent producers. FULL adds O(M) for M entries returned",
     summary="Show the metadata of a stream. FULL adds entries, groups and consumers.",
@@ -159,6 +161,7 @@ def _entries_read(group: Group) -> Reply:
     group=STREAM,
     flags=READONLY,
     key_flags=RO | ACCESS,
+    memory=Memory.READS,
     since="5.0.0",
     complexity="O(1)",
     summary="List the consumer groups of a stream.",
@@ -186,6 +189,7 @@ def xinfo_groups(ctx: Session, argv: list[bytes]) -> Reply:
     group=STREAM,
     flags=READONLY,
     key_flags=RO | ACCESS,
+    memory=Memory.READS,
     since="5.0.0",
     complexity="O(1)",
     summary="List the consumers in a consumer group.",

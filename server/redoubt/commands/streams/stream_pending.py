@@ -24,6 +24,7 @@ from redoubt.command_table.declare import (
     WRITE,
     command,
 )
+from redoubt.command_table.memory_use import Memory
 from redoubt.command_table.tips import NONDETERMINISTIC
 from redoubt.commands.arguments import Arguments, integer
 from redoubt.commands.reply_size import CheckedReply
@@ -69,6 +70,7 @@ CLAIMED_MAX: Final = ((1 << 63) - 1) // 16
     group=STREAM,
     flags=READONLY,
     key_flags=RO | ACCESS,
+    memory=Memory.READS,
     since="5.0.0",
     tips=NONDETERMINISTIC,
     complexity="O(N) for N entries scanned",
@@ -224,6 +226,7 @@ class ClaimOptions:
     group=STREAM,
     flags=WRITE | FAST,
     key_flags=RW | UPDATE,
+    memory=Memory.ACCUMULATES,
     since="5.0.0",
     tips=NONDETERMINISTIC,
     complexity="O(log N) for each ID, with N pending entries",
@@ -261,6 +264,7 @@ def xclaim(ctx: Session, argv: list[bytes]) -> Reply:
     group=STREAM,
     flags=WRITE | FAST,
     key_flags=RW | DELETE,
+    memory=Memory.BOUNDED,
     since="6.2.0",
     tips=NONDETERMINISTIC,
     complexity="O(COUNT)",

@@ -8,6 +8,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from redoubt.command_table.declare import ACCESS, READONLY, RO, STREAM, command
+from redoubt.command_table.memory_use import Memory
 from redoubt.commands.arguments import Arguments
 from redoubt.commands.streams.stream_arguments import range_end, range_start, read_stream
 from redoubt.commands.streams.stream_reply import (
@@ -25,6 +26,7 @@ if TYPE_CHECKING:
     group=STREAM,
     flags=READONLY,
     key_flags=RO | ACCESS,
+    memory=Memory.READS,
     since="5.0.0",
     complexity="O(N) for N entries returned",
     summary="Return the stream entries between two IDs.",
@@ -39,6 +41,7 @@ def xrange(ctx: Session, argv: list[bytes]) -> Reply:
     group=STREAM,
     flags=READONLY,
     key_flags=RO | ACCESS,
+    memory=Memory.READS,
     since="5.0.0",
     complexity="O(N) for N entries returned",
     summary="Return the stream entries between two IDs, newest first.",

@@ -22,6 +22,7 @@ from mypy_extensions import mypyc_attr
 from redoubt.clients import key_waits
 from redoubt.clients.key_waits import KeyWaiter
 from redoubt.command_table.declare import ACCESS, BLOCKING, POPS, READONLY, RO, STREAM, WRITE, command
+from redoubt.command_table.memory_use import Memory
 from redoubt.commands.arguments import Arguments
 from redoubt.commands.reply_size import (
     REPLY_BYTES_UNCHECKED,
@@ -393,6 +394,7 @@ def wake_claiming(state: ServerState) -> None:
     group=STREAM,
     flags=READONLY | BLOCKING,
     key_flags=RO | ACCESS,
+    memory=Memory.READS,
     since="5.0.0",
     complexity="O(N) for N entries returned. Each blocked client adds O(1) to XADD",
     summary="Read the entries after a given ID from streams, optionally blocking.",
@@ -408,6 +410,7 @@ def xread(ctx: Session, argv: list[bytes]) -> Reply:
     group=STREAM,
     flags=WRITE | BLOCKING | POPS,
     key_flags=RO | ACCESS,
+    memory=Memory.ACCUMULATES,
     since="5.0.0",
     complexity="O(N) for N entries returned. Each blocked client adds O(1) to XADD",
     summary="Read new or pending entries as a consumer in a group, optionally blocking.",

@@ -14,6 +14,7 @@ from mypy_extensions import mypyc_attr
 
 from redoubt.clients import key_waits
 from redoubt.command_table.declare import FAST, RW, STREAM, UPDATE, WRITE, command
+from redoubt.command_table.memory_use import Memory
 from redoubt.commands.arguments import Arguments
 from redoubt.commands.streams.stream_arguments import c_string, no_group, strict_ids, writable_stream
 from redoubt.data.encodings.integers import INTEGER_MAX
@@ -75,6 +76,7 @@ class ReleaseOptions:
     group=STREAM,
     flags=WRITE | FAST,
     key_flags=RW | UPDATE,
+    memory=Memory.BOUNDED,
     since="8.8.0",
     complexity="O(log N) for each ID, with N pending entries",
     summary="Release pending entries without acknowledging them, so that any consumer can claim them.",

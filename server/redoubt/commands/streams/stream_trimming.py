@@ -14,6 +14,7 @@ from mypy_extensions import mypyc_attr
 
 from redoubt.clients.keyspace_events import EVENT_STREAM
 from redoubt.command_table.declare import DELETE, RW, STREAM, WRITE, command
+from redoubt.command_table.memory_use import Memory
 from redoubt.command_table.tips import NONDETERMINISTIC
 from redoubt.commands.arguments import Arguments
 from redoubt.commands.streams.stream_arguments import (
@@ -150,6 +151,7 @@ def exact_trim(trim: Trim, stream: Stream) -> list[bytes]:
     group=STREAM,
     flags=WRITE,
     key_flags=RW | DELETE,
+    memory=Memory.BOUNDED,
     since="5.0.0",
     tips=NONDETERMINISTIC,
     complexity="O(N) for N entries removed. DELREF and ACKED check each entry in each consumer group",

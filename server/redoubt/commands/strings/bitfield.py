@@ -27,6 +27,7 @@ from redoubt.command_table.declare import (
     WRITE,
     command,
 )
+from redoubt.command_table.memory_use import Memory
 from redoubt.commands.arguments import Arguments
 from redoubt.commands.lookup import editable_text, read_text
 from redoubt.commands.strings.bitmap import bit_offset, read_field, write_field
@@ -137,6 +138,7 @@ def _parse_type(operation: Operation, word: bytes) -> None:
     group=BITMAP,
     flags=WRITE | DENYOOM,
     key_flags=RW | ACCESS | UPDATE | VARIABLE_FLAGS,
+    memory=Memory.STORES,
     since="3.2.0",
     complexity="O(1) for each operation",
     summary="Read, set and increment integers of any width in a string value.",
@@ -179,6 +181,7 @@ def bitfield(ctx: Session, argv: list[bytes]) -> Reply:
     group=BITMAP,
     flags=READONLY | FAST,
     key_flags=RO | ACCESS,
+    memory=Memory.READS,
     since="6.0.0",
     complexity="O(1) for each operation",
     summary="Read integers of any width in a string value.",

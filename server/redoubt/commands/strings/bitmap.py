@@ -27,6 +27,7 @@ from redoubt.command_table.declare import (
     WRITE,
     command,
 )
+from redoubt.command_table.memory_use import Memory
 from redoubt.commands.arguments import SYNTAX_ERROR, integer, is_keyword, upper
 from redoubt.commands.lookup import editable_text, read_text
 from redoubt.commands.strings.string_range import overwrite
@@ -83,6 +84,7 @@ def bit_offset(ctx: Session, word: bytes, width: int = 0) -> int:
     group=BITMAP,
     flags=WRITE | DENYOOM,
     key_flags=RW | ACCESS | UPDATE,
+    memory=Memory.STORES,
     since="2.2.0",
     complexity="O(1)",
     summary="Set or clear one bit of a string and return the previous bit.",
@@ -109,6 +111,7 @@ def setbit(ctx: Session, argv: list[bytes]) -> Reply:
     group=BITMAP,
     flags=READONLY | FAST,
     key_flags=RO | ACCESS,
+    memory=Memory.READS,
     since="2.2.0",
     complexity="O(1)",
     summary="Return one bit of a string value.",
@@ -145,6 +148,7 @@ class _BitRange:
     group=BITMAP,
     flags=READONLY,
     key_flags=RO | ACCESS,
+    memory=Memory.READS,
     since="2.6.0",
     complexity="O(N) for N bytes",
     summary="Count the set bits in a string or in a range of the string.",
@@ -169,6 +173,7 @@ def bitcount(ctx: Session, argv: list[bytes]) -> Reply:
     group=BITMAP,
     flags=READONLY,
     key_flags=RO | ACCESS,
+    memory=Memory.READS,
     since="2.8.7",
     complexity="O(N) for N bytes",
     summary="Find the position of the first set or clear bit in a string.",
@@ -201,6 +206,7 @@ def bitpos(ctx: Session, argv: list[bytes]) -> Reply:
     group=BITMAP,
     flags=WRITE | DENYOOM,
     key_flags=(OW | UPDATE, RO | ACCESS),
+    memory=Memory.BUILDS,
     since="2.6.0",
     complexity="O(N) for N bytes of all keys",
     summary="Combine strings with a bitwise operator and store the result.",

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Final
 
 from redoubt.clients.keyspace_events import EVENT_GENERIC, EVENT_STRING
 from redoubt.command_table.declare import ACCESS, DENYOOM, FAST, RW, STRING, UPDATE, WRITE, command
+from redoubt.command_table.memory_use import Memory
 from redoubt.commands.arguments import NOT_A_FLOAT, NOT_AN_INTEGER, SYNTAX_ERROR, integer
 from redoubt.commands.lookup import writable_text
 from redoubt.commands.strings.string_options import (
@@ -104,6 +105,7 @@ def _excluded_by(option: int) -> int:
     group=STRING,
     flags=WRITE | DENYOOM | FAST,
     key_flags=RW | ACCESS | UPDATE,
+    memory=Memory.STORES,
     since="8.8.0",
     complexity="O(1)",
     summary="Increment a number within optional bounds and set its TTL. Return the value and the increment.",

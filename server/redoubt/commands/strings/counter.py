@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Final, cast
 
 from redoubt.clients.keyspace_events import EVENT_STRING
 from redoubt.command_table.declare import ACCESS, DENYOOM, FAST, RW, STRING, UPDATE, WRITE, command
+from redoubt.command_table.memory_use import Memory
 from redoubt.commands.arguments import NOT_A_FLOAT, NOT_AN_INTEGER, integer
 from redoubt.commands.lookup import writable_text
 from redoubt.data.algorithms import long_double
@@ -35,6 +36,7 @@ _plain_sum: Final = plain_sum  # Bound once, to avoid a global lookup per call.
     group=STRING,
     flags=WRITE | DENYOOM | FAST,
     key_flags=RW | ACCESS | UPDATE,
+    memory=Memory.STORES,
     since="1.0.0",
     complexity="O(1)",
     summary="Increment an integer value by 1. A missing key counts as 0.",
@@ -49,6 +51,7 @@ def incr(ctx: Session, argv: list[bytes]) -> Reply:
     group=STRING,
     flags=WRITE | DENYOOM | FAST,
     key_flags=RW | ACCESS | UPDATE,
+    memory=Memory.STORES,
     since="1.0.0",
     complexity="O(1)",
     summary="Decrement an integer value by 1. A missing key counts as 0.",
@@ -63,6 +66,7 @@ def decr(ctx: Session, argv: list[bytes]) -> Reply:
     group=STRING,
     flags=WRITE | DENYOOM | FAST,
     key_flags=RW | ACCESS | UPDATE,
+    memory=Memory.STORES,
     since="1.0.0",
     complexity="O(1)",
     summary="Increment an integer value by the given amount.",
@@ -77,6 +81,7 @@ def incrby(ctx: Session, argv: list[bytes]) -> Reply:
     group=STRING,
     flags=WRITE | DENYOOM | FAST,
     key_flags=RW | ACCESS | UPDATE,
+    memory=Memory.STORES,
     since="1.0.0",
     complexity="O(1)",
     summary="Decrement an integer value by the given amount.",
@@ -111,6 +116,7 @@ def _increment(ctx: Session, key: bytes, increment: int) -> Reply:
     group=STRING,
     flags=WRITE | DENYOOM | FAST,
     key_flags=RW | ACCESS | UPDATE,
+    memory=Memory.STORES,
     since="2.6.0",
     complexity="O(1)",
     summary="Increment a floating-point value by the given amount. A missing key counts as 0.",

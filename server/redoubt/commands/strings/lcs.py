@@ -11,6 +11,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from redoubt.command_table.declare import ACCESS, READONLY, RO, STRING, KeySpec, command
+from redoubt.command_table.memory_use import Memory
 from redoubt.commands.arguments import Arguments
 from redoubt.commands.lookup import read
 from redoubt.data.algorithms.lcs import longest_length, longest_matches
@@ -43,6 +44,7 @@ def _texts(ctx: Session, keys: list[bytes]) -> list[bytes]:
     "key1:key key2:key [LEN] [IDX] [MINMATCHLEN min-match-len:integer] [WITHMATCHLEN]",
     group=STRING,
     flags=READONLY,
+    memory=Memory.READS,
     since="7.0.0",
     key_specs=[KeySpec(RO | ACCESS, index=1, last=1)],
     complexity="O(N*M/64) for strings of N and M bytes",

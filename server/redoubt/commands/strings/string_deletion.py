@@ -19,6 +19,7 @@ from redoubt.command_table.declare import (
     WRONG_ARITY,
     command,
 )
+from redoubt.command_table.memory_use import Memory
 from redoubt.commands.lookup import read, writable_text
 from redoubt.commands.strings.string_digest import comparison_holds
 from redoubt.commands.strings.string_options import COMPARISONS, COMPARISONS_USAGE, IFEQ, option_of
@@ -39,6 +40,7 @@ INVALID_CONDITION: Final = b"ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IF
     group=STRING,
     flags=WRITE | FAST,
     key_flags=RW | DELETE | VARIABLE_FLAGS,
+    memory=Memory.BOUNDED,
     since="8.4.0",
     complexity="O(N) for N bytes compared",
     summary="Delete a key, optionally only if its value or the value's digest satisfies a condition.",
@@ -66,6 +68,7 @@ def delex(ctx: Session, argv: list[bytes]) -> Reply:
     group=STRING,
     flags=WRITE | FAST,
     key_flags=RM | DELETE,
+    memory=Memory.BOUNDED,
     since="9.0.0",
     complexity="O(N) for N bytes compared",
     summary="Delete a key if its value equals the given string.",

@@ -11,6 +11,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from redoubt.command_table.declare import ACCESS, FAST, READONLY, RO, STRING, command
+from redoubt.command_table.memory_use import Memory
 from redoubt.commands.lookup import read_text
 from redoubt.commands.strings.string_options import IFDEQ, IFEQ, IFNE
 from redoubt.data.types.string import buffer_of
@@ -30,6 +31,7 @@ INVALID_DIGEST: Final = b"ERR must be exactly 16 hexadecimal characters"
     group=STRING,
     flags=READONLY | FAST,
     key_flags=RO | ACCESS,
+    memory=Memory.READS,
     since="8.4.0",
     complexity="O(N) for N bytes",
     summary="Return the XXH3 64-bit hash of a string in hexadecimal.",

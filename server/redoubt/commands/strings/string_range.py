@@ -24,6 +24,7 @@ from redoubt.command_table.declare import (
     WRITE,
     command,
 )
+from redoubt.command_table.memory_use import Memory
 from redoubt.commands.arguments import integer
 from redoubt.commands.lookup import editable_text, read_text
 from redoubt.data.types.string import text_length, text_slice
@@ -43,6 +44,7 @@ REBUILT_BYTES_MAX: Final = 2048
     group=STRING,
     flags=WRITE | DENYOOM | FAST,
     key_flags=RW | INSERT,
+    memory=Memory.STORES,
     since="2.0.0",
     complexity="O(N) for N bytes appended",
     summary="Append bytes to a string. A missing key is created.",
@@ -73,6 +75,7 @@ def append(ctx: Session, argv: list[bytes]) -> Reply:
     group=STRING,
     flags=WRITE | DENYOOM,
     key_flags=RW | UPDATE,
+    memory=Memory.STORES,
     since="2.2.0",
     complexity="O(N) for N bytes written, including padding",
     summary="Overwrite a string from an offset, padding any gap with zero bytes.",
@@ -120,6 +123,7 @@ def overwrite(ctx: Session, key: bytes, value: Text, offset: int, patch: bytes) 
     group=STRING,
     flags=READONLY,
     key_flags=RO | ACCESS,
+    memory=Memory.READS,
     since="2.4.0",
     complexity="O(N) for N bytes returned",
     summary="Return a byte range of a string. Negative offsets count from the end.",
@@ -134,6 +138,7 @@ def getrange(ctx: Session, argv: list[bytes]) -> Reply:
     group=STRING,
     flags=READONLY,
     key_flags=RO | ACCESS,
+    memory=Memory.READS,
     since="1.0.0",
     complexity="O(N) for N bytes returned",
     summary="Return a byte range of a string. Deprecated: use GETRANGE.",

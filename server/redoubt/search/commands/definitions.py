@@ -13,6 +13,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from redoubt.command_table.declare import DENYOOM, ORIGINALS, READONLY, WRITE, Handler, command
+from redoubt.command_table.memory_use import Memory
 from redoubt.commands.arguments import SYNTAX_ERROR
 from redoubt.resp.replies import OK, CommandError, Reply, SetReply
 from redoubt.search.loader import service_of
@@ -49,6 +50,7 @@ def needs_catalog(handler: Handler) -> Handler:
     "index [option [option ...]] SCHEMA field [field ...]",
     group=SEARCH,
     flags=WRITE | DENYOOM,
+    memory=Memory.STORES,
     since="8.0.0",
     complexity="O(N) for N existing keys, in the background",
     summary="Create an index over hashes or JSON documents.",
@@ -64,6 +66,7 @@ def ft_create(ctx: Session, argv: list[bytes]) -> Reply:
     "index SCHEMA ADD field [field ...]",
     group=SEARCH,
     flags=WRITE | DENYOOM,
+    memory=Memory.STORES,
     since="8.0.0",
     complexity="O(N) for N existing keys, in the background",
     summary="Add fields to an index, and rebuild the index.",
@@ -87,6 +90,7 @@ def ft_alter(ctx: Session, argv: list[bytes]) -> Reply:
     "index [DD]",
     group=SEARCH,
     flags=WRITE,
+    memory=Memory.BOUNDED,
     since="8.0.0",
     complexity="O(1), or O(N) for N documents with DD",
     summary="Drop an index. With DD, also delete its documents.",
@@ -101,6 +105,7 @@ def ft_dropindex(ctx: Session, argv: list[bytes]) -> Reply:
     "index [KEEPDOCS]",
     group=SEARCH,
     flags=WRITE,
+    memory=Memory.BOUNDED,
     since="8.0.0",
     complexity="O(N) for N documents, or O(1) with KEEPDOCS",
     summary="Drop an index and delete its documents. Deprecated: use FT.DROPINDEX.",
@@ -116,6 +121,7 @@ def ft_drop(ctx: Session, argv: list[bytes]) -> Reply:
     "index",
     group=SEARCH,
     flags=READONLY,
+    memory=Memory.BOUNDED,
     since="8.0.0",
     complexity="O(N) for N fields",
     summary="Return the definition, the size and the backfill progress of an index.",
@@ -129,6 +135,7 @@ def ft_info(ctx: Session, argv: list[bytes]) -> Reply:
     "FT._LIST",
     group=SEARCH,
     flags=READONLY,
+    memory=Memory.BOUNDED,
     since="8.0.0",
     complexity="O(N) for N indexes",
     summary="List the indexes of the selected database.",
@@ -144,6 +151,7 @@ def ft_list(ctx: Session, argv: list[bytes]) -> Reply:
     "alias index",
     group=SEARCH,
     flags=WRITE | DENYOOM,
+    memory=Memory.STORES,
     since="8.0.0",
     complexity="O(1)",
     summary="Give an index a further name.",
@@ -158,6 +166,7 @@ def ft_aliasadd(ctx: Session, argv: list[bytes]) -> Reply:
     "alias index",
     group=SEARCH,
     flags=WRITE | DENYOOM,
+    memory=Memory.STORES,
     since="8.0.0",
     complexity="O(1)",
     summary="Create an alias, or point an existing alias at another index.",
@@ -172,6 +181,7 @@ def ft_aliasupdate(ctx: Session, argv: list[bytes]) -> Reply:
     "alias",
     group=SEARCH,
     flags=WRITE,
+    memory=Memory.BOUNDED,
     since="8.0.0",
     complexity="O(1)",
     summary="Delete an alias.",
@@ -185,6 +195,7 @@ def ft_aliasdel(ctx: Session, argv: list[bytes]) -> Reply:
     "FT._DUMP",
     group=SEARCH,
     flags=READONLY,
+    memory=Memory.BOUNDED,
     since="8.0.0",
     complexity="O(N) for N definitions and terms",
     summary="Return all index definitions, aliases, synonyms and dictionaries, for the tools (internal).",
@@ -199,6 +210,7 @@ def ft_dump(ctx: Session, argv: list[bytes]) -> Reply:
     "records",
     group=SEARCH,
     flags=WRITE,
+    memory=Memory.BOUNDED,
     since="8.0.0",
     complexity="O(N) for N definitions and terms",
     summary="Set or delete definitions in the format of FT._DUMP, for the tools (internal).",
@@ -244,6 +256,7 @@ def _declare_conditional_form(name: str, plain_name: str) -> None:
         plain.documentation.usage,
         group=SEARCH,
         flags=plain.flags,
+        memory=plain.memory,
         since="8.0.0",
         complexity=plain.documentation.complexity,
         summary=f"Run {plain_name} as a Redis master replicates the command (internal).",

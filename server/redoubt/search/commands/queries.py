@@ -10,6 +10,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from redoubt.command_table.declare import READONLY, command, container
+from redoubt.command_table.memory_use import Memory
 from redoubt.commands.arguments import integer
 from redoubt.resp.replies import OK, CommandError, Reply
 from redoubt.search.loader import service_of
@@ -74,6 +75,7 @@ def build_cursor_operation(argv: list[bytes], service: SearchService) -> Operati
     f"[LIMIT offset num:integer] {_PARAMETERS} {_DIALECT}",
     group="search",
     flags=READONLY,
+    memory=Memory.BOUNDED,
     since="8.0.0",
     complexity=_MATCHES,
     summary="Return the documents that match a query.",
@@ -83,6 +85,7 @@ def build_cursor_operation(argv: list[bytes], service: SearchService) -> Operati
     f"index:string query [VERBATIM] [ADDSCORES] [SCORER scorer] {_STEPS} {_PARAMETERS} {_DIALECT}",
     group="search",
     flags=READONLY,
+    memory=Memory.BOUNDED,
     since="8.0.0",
     complexity=_MATCHES,
     summary="Group, transform and sort the documents that match a query.",
@@ -95,6 +98,7 @@ def build_cursor_operation(argv: list[bytes], service: SearchService) -> Operati
     f"{_STEPS} {_PARAMETERS}",
     group="search",
     flags=READONLY,
+    memory=Memory.BOUNDED,
     since="8.4.0",
     complexity=_MATCHES,
     summary="Rank documents by a text query and by vector similarity together.",
@@ -104,6 +108,7 @@ def build_cursor_operation(argv: list[bytes], service: SearchService) -> Operati
     "index:string <SEARCH | AGGREGATE | HYBRID> [LIMITED] QUERY query [arg ...]",
     group="search",
     flags=READONLY,
+    memory=Memory.BOUNDED,
     since="8.0.0",
     complexity=_MATCHES,
     summary="Run a query, and report the time that each shard took.",
@@ -113,6 +118,7 @@ def build_cursor_operation(argv: list[bytes], service: SearchService) -> Operati
     f"index:string query {_PARAMETERS} {_DIALECT}",
     group="search",
     flags=READONLY,
+    memory=Memory.BOUNDED,
     since="8.0.0",
     complexity="O(1)",
     summary="Show how a query is parsed.",
@@ -122,6 +128,7 @@ def build_cursor_operation(argv: list[bytes], service: SearchService) -> Operati
     f"index:string query {_PARAMETERS} {_DIALECT}",
     group="search",
     flags=READONLY,
+    memory=Memory.BOUNDED,
     since="8.0.0",
     complexity="O(1)",
     summary="Show how a query is parsed, as an array of lines.",
@@ -144,6 +151,7 @@ container("FT.CURSOR", group="search", since="8.0.0", summary="Read or delete th
     "index:string cursor:integer [COUNT count] [MAXIDLE milliseconds]",
     group="search",
     flags=READONLY,
+    memory=Memory.BOUNDED,
     since="8.0.0",
     complexity="O(N) where N is the number of returned rows",
     summary="Return the next rows of a cursor.",
@@ -162,6 +170,7 @@ def ft_cursor_read(ctx: Session, argv: list[bytes]) -> Reply:
     "index:string cursor:integer",
     group="search",
     flags=READONLY,
+    memory=Memory.BOUNDED,
     since="8.0.0",
     complexity="O(N) where N is the number of unread rows",
     summary="Delete a cursor.",

@@ -8,6 +8,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from redoubt.command_table.declare import command, container
+from redoubt.command_table.memory_use import Memory
 from redoubt.commands.administration.configuration import ADMIN_FLAGS, config_set
 from redoubt.data.algorithms.glob import Glob
 from redoubt.resp.replies import CommandError, MapReply, Reply
@@ -36,6 +37,7 @@ container("FT.CONFIG", group="search", since="8.0.0", summary="Read and change t
     "option",
     group="search",
     flags=ADMIN_FLAGS,
+    memory=Memory.BOUNDED,
     since="8.0.0",
     complexity="O(1)",
     summary="Return the search settings that match a glob pattern.",
@@ -55,6 +57,7 @@ def ft_config_get(ctx: Session, argv: list[bytes]) -> Reply:
     "option value",
     group="search",
     flags=ADMIN_FLAGS,
+    memory=Memory.BOUNDED,
     since="8.0.0",
     complexity="O(1)",
     summary="Change a search setting on this node.",

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 from redoubt.clients.keyspace_events import EVENT_GENERIC, EVENT_MODULE
 from redoubt.command_table.declare import ACCESS, DELETE, DENYOOM, READONLY, RO, RW, UPDATE, WRITE, command
+from redoubt.command_table.memory_use import Memory
 from redoubt.commands.arguments import Arguments, number
 from redoubt.commands.lookup import WRONG_TYPE, read
 from redoubt.data.types.suggestions import Suggestion, Suggestions
@@ -31,6 +32,7 @@ if TYPE_CHECKING:
     group=SEARCH,
     flags=WRITE | DENYOOM,
     key_flags=RW | UPDATE,
+    memory=Memory.STORES,
     since="8.0.0",
     complexity="O(log N) for N suggestions",
     summary="Add a string to an autocomplete dictionary.",
@@ -69,6 +71,7 @@ def ft_sugadd(ctx: Session, argv: list[bytes]) -> Reply:
     group=SEARCH,
     flags=WRITE,
     key_flags=RW | DELETE,
+    memory=Memory.BOUNDED,
     since="8.0.0",
     complexity="O(log N) for N suggestions",
     summary="Remove a string from an autocomplete dictionary.",
@@ -94,6 +97,7 @@ def ft_sugdel(ctx: Session, argv: list[bytes]) -> Reply:
     group=SEARCH,
     flags=READONLY,
     key_flags=RO,
+    memory=Memory.BOUNDED,
     since="8.0.0",
     complexity="O(1)",
     summary="Return the number of strings in an autocomplete dictionary.",
@@ -108,6 +112,7 @@ def ft_suglen(ctx: Session, argv: list[bytes]) -> Reply:
     group=SEARCH,
     flags=READONLY,
     key_flags=RO | ACCESS,
+    memory=Memory.BOUNDED,
     since="8.0.0",
     complexity="O(M) for M strings with the prefix",
     summary="Return the best completions of a prefix.",

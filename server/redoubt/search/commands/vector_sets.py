@@ -23,6 +23,7 @@ from redoubt.command_table.declare import (
     WRITE,
     command,
 )
+from redoubt.command_table.memory_use import Memory
 from redoubt.command_table.type_catalog import VECTOR_SET_INFO
 from redoubt.commands.arguments import integer
 from redoubt.commands.reply_size import check_random_count, check_reply_size, size_of
@@ -58,6 +59,7 @@ _VECTOR: Final = "FP32 blob | VALUES num:integer value:double [value:double ...]
     flags=WRITE | DENYOOM,
     key_flags=RW | UPDATE,
     complexity="O(log N)",
+    memory=Memory.STORES,
     summary="Add an element to a vector set, or replace its vector. A missing key is created.",
 )
 def vadd(ctx: Session, argv: list[bytes]) -> Reply:
@@ -70,6 +72,7 @@ def vadd(ctx: Session, argv: list[bytes]) -> Reply:
     flags=WRITE | DENYOOM,
     key_flags=RW | UPDATE,
     complexity="O(log N)",
+    memory=Memory.STORES,
     summary="Restore a quantized element of a vector set. Only Redoubt's AOF rewrite uses this command.",
 )
 def vload(ctx: Session, argv: list[bytes]) -> Reply:
@@ -81,6 +84,7 @@ def vload(ctx: Session, argv: list[bytes]) -> Reply:
     f"key <ELE element | {_VECTOR}> [WITHSCORES] [WITHATTRIBS] [COUNT count:integer] [EPSILON delta:double] "
     "[EF effort:integer] [FILTER expression] [FILTER-EF filter-effort:integer] [TRUTH] [NOTHREAD]",
     complexity="O(log N), or O(N) with TRUTH or a selective filter",
+    memory=Memory.BOUNDED,
     summary="Return the elements that are most similar to a vector or to an element.",
 )
 def vsim(ctx: Session, argv: list[bytes]) -> Reply:
@@ -91,6 +95,7 @@ def vsim(ctx: Session, argv: list[bytes]) -> Reply:
     "VLINKS",
     "key element [WITHSCORES]",
     flags=READONLY | FAST,
+    memory=Memory.BOUNDED,
     summary="Return an element's neighbors in each graph layer.",
 )
 def vlinks(ctx: Session, argv: list[bytes]) -> Reply:
@@ -98,7 +103,11 @@ def vlinks(ctx: Session, argv: list[bytes]) -> Reply:
 
 
 @vector_command(
-    "VEMB", "key element [RAW]", flags=READONLY | FAST, summary="Return the approximate vector of an element."
+    "VEMB",
+    "key element [RAW]",
+    flags=READONLY | FAST,
+    memory=Memory.BOUNDED,
+    summary="Return the approximate vector of an element.",
 )
 def vemb(ctx: Session, argv: list[bytes]) -> Reply:
     return _run("vsim", "embedding", ctx, argv)
@@ -110,6 +119,7 @@ def vemb(ctx: Session, argv: list[bytes]) -> Reply:
     flags=WRITE,
     key_flags=RW | DELETE,
     complexity="O(log N)",
+    memory=Memory.BOUNDED,
     summary="Remove an element from a vector set. An empty set is deleted.",
 )
 def vrem(ctx: Session, argv: list[bytes]) -> Reply:
@@ -125,6 +135,7 @@ def vrem(ctx: Session, argv: list[bytes]) -> Reply:
     "key element attributes",
     flags=WRITE | DENYOOM | FAST,
     key_flags=RW | UPDATE,
+    memory=Memory.STORES,
     summary="Set the JSON attributes of an element. An empty string removes the attributes.",
 )
 def vsetattr(ctx: Session, argv: list[bytes]) -> Reply:
@@ -136,7 +147,11 @@ def vsetattr(ctx: Session, argv: list[bytes]) -> Reply:
 
 
 @vector_command(
-    "VGETATTR", "key element", flags=READONLY | FAST, summary="Return the JSON attributes of an element."
+    "VGETATTR",
+    "key element",
+    flags=READONLY | FAST,
+    memory=Memory.BOUNDED,
+    summary="Return the JSON attributes of an element.",
 )
 def vgetattr(ctx: Session, argv: list[bytes]) -> Reply:
     if (found := find_member(read_set(ctx, argv[1]), argv[2])) is None:
@@ -146,14 +161,22 @@ def vgetattr(ctx: Session, argv: list[bytes]) -> Reply:
 
 
 @vector_command(
-    "VISMEMBER", "key element", since="8.2.0", summary="Return whether an element is in a vector set."
+    "VISMEMBER",
+    "key element",
+    since="8.2.0",
+    memory=Memory.BOUNDED,
+    summary="Return whether an element is in a vector set.",
 )
 def vismember(ctx: Session, argv: list[bytes]) -> Reply:
     return Boolean(find_member(read_set(ctx, argv[1]), argv[2]) is not None)
 
 
 @vector_command(
-    "VCARD", "key", flags=READONLY | FAST, summary="Return the number of elements in a vector set."
+    "VCARD",
+    "key",
+    flags=READONLY | FAST,
+    memory=Memory.BOUNDED,
+    summary="Return the number of elements in a vector set.",
 )
 def vcard(ctx: Session, argv: list[bytes]) -> Reply:
     vector_set = read_set(ctx, argv[1])
@@ -161,7 +184,11 @@ def vcard(ctx: Session, argv: list[bytes]) -> Reply:
 
 
 @vector_command(
-    "VDIM", "key", flags=READONLY | FAST, summary="Return the number of dimensions that a vector set stores."
+    "VDIM",
+    "key",
+    flags=READONLY | FAST,
+    memory=Memory.BOUNDED,
+    summary="Return the number of dimensions that a vector set stores.",
 )
 def vdim(ctx: Session, argv: list[bytes]) -> Reply:
     if (vector_set := read_set(ctx, argv[1])) is None:
@@ -169,7 +196,13 @@ def vdim(ctx: Session, argv: list[bytes]) -> Reply:
     return vector_set.shape.dimensions
 
 
-@vector_command("VINFO", "key", flags=READONLY | FAST, summary="Return the properties of a vector set.")
+@vector_command(
+    "VINFO",
+    "key",
+    flags=READONLY | FAST,
+    memory=Memory.BOUNDED,
+    summary="Return the properties of a vector set.",
+)
 def vinfo(ctx: Session, argv: list[bytes]) -> Reply:
     if (vector_set := read_set(ctx, argv[1])) is None:
         return NULL_ARRAY
@@ -192,6 +225,7 @@ def vinfo(ctx: Session, argv: list[bytes]) -> Reply:
     "VRANDMEMBER",
     "key [count:integer]",
     complexity="O(M log N) for M returned elements",
+    memory=Memory.BOUNDED,
     summary="Return random elements of a vector set. A negative count allows repetition.",
 )
 def vrandmember(ctx: Session, argv: list[bytes]) -> Reply:
@@ -216,6 +250,7 @@ def vrandmember(ctx: Session, argv: list[bytes]) -> Reply:
     "key start end [count:integer]",
     since="8.4.0",
     complexity="O(log N + M) for M returned elements",
+    memory=Memory.BOUNDED,
     summary="Return the elements of a vector set within a lexicographic range.",
 )
 def vrange(ctx: Session, argv: list[bytes]) -> Reply:

@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from redoubt.command_table.declare import DENYOOM, READONLY, WRITE, command
+from redoubt.command_table.memory_use import Memory
 from redoubt.resp.replies import OK, CommandError, FlatMap, Reply, SetReply
 from redoubt.search.commands.definitions import SEARCH, needs_catalog
 from redoubt.search.languages import lowered
@@ -28,6 +29,7 @@ if TYPE_CHECKING:
     "index field",
     group=SEARCH,
     flags=READONLY,
+    memory=Memory.BOUNDED,
     since="8.0.0",
     complexity="O(N) for N tags",
     summary="Return the distinct values of a TAG field.",
@@ -41,6 +43,7 @@ def ft_tagvals(ctx: Session, argv: list[bytes]) -> Reply:
     "index query [option [option ...]]",
     group=SEARCH,
     flags=READONLY,
+    memory=Memory.BOUNDED,
     since="8.0.0",
     complexity="O(N) for N similar words",
     summary="Suggest corrections for the terms of a query.",
@@ -54,6 +57,7 @@ def ft_spellcheck(ctx: Session, argv: list[bytes]) -> Reply:
     "dict term [term ...]",
     group=SEARCH,
     flags=WRITE | DENYOOM,
+    memory=Memory.STORES,
     since="8.0.0",
     complexity="O(N) for N terms",
     summary="Add terms to a spelling dictionary.",
@@ -74,6 +78,7 @@ def ft_dictadd(ctx: Session, argv: list[bytes]) -> Reply:
     "dict term [term ...]",
     group=SEARCH,
     flags=WRITE,
+    memory=Memory.BOUNDED,
     since="8.0.0",
     complexity="O(N) for N terms",
     summary="Remove terms from a spelling dictionary.",
@@ -92,6 +97,7 @@ def ft_dictdel(ctx: Session, argv: list[bytes]) -> Reply:
     "dict",
     group=SEARCH,
     flags=READONLY,
+    memory=Memory.BOUNDED,
     since="8.0.0",
     complexity="O(N log N) for N terms",
     summary="Return the terms of a spelling dictionary.",
@@ -108,6 +114,7 @@ def ft_dictdump(ctx: Session, argv: list[bytes]) -> Reply:
     "index group [SKIPINITIALSCAN] term [term ...]",
     group=SEARCH,
     flags=WRITE | DENYOOM,
+    memory=Memory.STORES,
     since="8.0.0",
     complexity="O(N) for N synonyms of the index",
     summary="Add terms to a synonym group.",
@@ -128,6 +135,7 @@ def ft_synupdate(ctx: Session, argv: list[bytes]) -> Reply:
     "index",
     group=SEARCH,
     flags=READONLY,
+    memory=Memory.BOUNDED,
     since="8.0.0",
     complexity="O(N) for N synonyms",
     summary="Return each synonym with its groups.",
@@ -146,6 +154,7 @@ def ft_syndump(ctx: Session, argv: list[bytes]) -> Reply:
     "index document",
     group=SEARCH,
     flags=READONLY,
+    memory=Memory.BOUNDED,
     since="8.0.0",
     complexity="O(N) for N fields",
     summary="Return the fields of an indexed document.",
@@ -159,6 +168,7 @@ def ft_get(ctx: Session, argv: list[bytes]) -> Reply:
     "index document [document ...]",
     group=SEARCH,
     flags=READONLY,
+    memory=Memory.BOUNDED,
     since="8.0.0",
     complexity="O(N) for N fields",
     summary="Return the fields of several indexed documents.",
