@@ -42,6 +42,11 @@ def anchors(page: Path) -> set[str]:
     return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings}
 
 
+def is_signpost(page: Path) -> bool:
+    """Return whether a page only forwards the readers of a released link."""
+    return "\n# This page has moved\n" in page.read_text()
+
+
 @pytest.mark.parametrize("page", PAGES, ids=str)
 def test_every_link_leads_somewhere(page: Path) -> None:
     dead = [
@@ -55,6 +60,7 @@ def test_every_link_leads_somewhere(page: Path) -> None:
 def test_the_index_and_the_navigation_link_every_page_of_the_manual() -> None:
     linked = {target for target, _ in links(Path("docs/index.md"))}
     manual = {(ROOT / page).resolve() for page in PAGES if page.match("docs/*/[!0-9]*.md")}
+    manual = {page for page in manual if not is_signpost(page)}
     assert len(manual) > 40
     assert sorted(manual - linked) == []
     listed = re.findall(r"[\w/-]+\.md", (ROOT / "tools/site/mkdocs.yml").read_text())

@@ -1,6 +1,6 @@
 # Autoscaling: the operator raises the memory limit first, and then adds shards.
 #
-# Guide: docs/how-to/autoscaling.md
+# Guide: docs/how-to/scaling.md#autoscaling
 apiVersion: redoubt.dev/v1alpha1
 kind: RedoubtCluster
 metadata:

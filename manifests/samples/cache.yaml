@@ -1,6 +1,6 @@
 # A cache without replicas. A full shard evicts its least recently used keys.
 #
-# Guide: docs/how-to/resources.md
+# Guide: docs/how-to/size-a-cache.md
 apiVersion: redoubt.dev/v1alpha1
 kind: RedoubtCluster
 metadata:

@@ -1,7 +1,7 @@
 # Clients log in with a certificate instead of a password, and the servers keep an audit log.
 # Create the cert-manager ClusterIssuer `workloads` first.
 #
-# Guide: docs/how-to/certificate-login.md
+# Guide: docs/how-to/authentication.md#certificate-login
 apiVersion: redoubt.dev/v1alpha1
 kind: RedoubtCluster
 metadata:

@@ -1,6 +1,6 @@
 # Synchronous replication: a failover loses no acknowledged write.
 #
-# Guide: docs/how-to/durability.md
+# Guide: docs/how-to/storage.md#enable-synchronous-replication
 apiVersion: redoubt.dev/v1alpha1
 kind: RedoubtCluster
 metadata:

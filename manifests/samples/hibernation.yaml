@@ -1,6 +1,6 @@
 # Stops all Pods at night and on weekends, and keeps the data on the volumes.
 #
-# Guide: docs/how-to/hibernation.md
+# Guide: docs/how-to/scaling.md#hibernation
 apiVersion: redoubt.dev/v1alpha1
 kind: RedoubtCluster
 metadata:

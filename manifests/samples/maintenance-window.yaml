@@ -1,6 +1,6 @@
 # Starts planned rolling updates and rebalancing only on Sundays from 02:00 to 06:00.
 #
-# Guide: docs/how-to/maintenance-window.md
+# Guide: docs/how-to/maintenance.md#maintenance-window
 apiVersion: redoubt.dev/v1alpha1
 kind: RedoubtCluster
 metadata:

@@ -1,6 +1,6 @@
 # Rotates the generated password in the Secret password-rotation-auth every 90 days.
 #
-# Guide: docs/how-to/passwords.md
+# Guide: docs/how-to/authentication.md#the-clusters-password
 apiVersion: redoubt.dev/v1alpha1
 kind: RedoubtCluster
 metadata:

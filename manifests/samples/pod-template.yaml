@@ -1,7 +1,7 @@
 # A custom image, Pod settings and rolling update limits.
 # Replace the image, the pull Secret and the node label with your own.
 #
-# Guide: docs/how-to/scheduling.md
+# Guide: docs/how-to/customization.md#scheduling
 apiVersion: redoubt.dev/v1alpha1
 kind: RedoubtCluster
 metadata:

@@ -16,7 +16,7 @@ spec:
   shards: 3
   replicasPerShard: 2  # A shard keeps two copies while one Pod is replaced.
   durability:
-    mode: Asynchronous  # With Synchronous, a failover loses no acknowledged write: docs/how-to/durability.md
+    mode: Asynchronous  # With Synchronous, a failover loses no acknowledged write: docs/how-to/storage.md
   network:
     stableAddresses: true  # Clients keep working when Pods are replaced.
   resources:

@@ -4,7 +4,7 @@
 #   kubectl create secret generic store \
 #     --from-literal=AWS_ACCESS_KEY_ID=... --from-literal=AWS_SECRET_ACCESS_KEY=...
 #
-# Guide: docs/how-to/restore.md
+# Guide: docs/how-to/backup.md#restore-a-backup
 apiVersion: redoubt.dev/v1alpha1
 kind: RedoubtCluster
 metadata:

@@ -1,6 +1,6 @@
 # Keeps the members of each shard on different nodes and in different zones. Needs two zones.
 #
-# Guide: docs/how-to/scheduling.md
+# Guide: docs/how-to/customization.md#scheduling
 apiVersion: redoubt.dev/v1alpha1
 kind: RedoubtCluster
 metadata:

@@ -1,6 +1,6 @@
 # A cluster that accepts RedoubtUsers from two namespaces. Each namespace has its own key and channel prefix.
 #
-# Guide: docs/how-to/credentials.md
+# Guide: docs/how-to/authentication.md#redoubtusers
 apiVersion: redoubt.dev/v1alpha1
 kind: RedoubtCluster
 metadata:

@@ -4,7 +4,7 @@
 #   kubectl create secret generic app-password --from-literal=password="$(openssl rand -hex 24)"
 #   kubectl create secret generic admin-password --from-literal=password="$(openssl rand -hex 24)"
 #
-# Guide: docs/how-to/users.md
+# Guide: docs/how-to/authentication.md#acl-users
 apiVersion: redoubt.dev/v1alpha1
 kind: RedoubtCluster
 metadata:

@@ -1,6 +1,6 @@
 # Replicas in three zones. Connections to redis://zone-local-reads-replicas:6379 stay in the client's zone.
 #
-# Guide: docs/how-to/zone-local-reads.md
+# Guide: docs/how-to/connect.md#zone-local-reads
 apiVersion: redoubt.dev/v1alpha1
 kind: RedoubtCluster
 metadata:

@@ -99,7 +99,7 @@ additions from Valkey 9.1. See [Redis compatibility](redis-compatibility.md) for
 
 The Since column shows the version that `COMMAND DOCS` reports, normally the Redis or Valkey release that
 introduced the command. The `REDOUBT` commands exist only in Redoubt, where they implement
-[managed mode](../concepts/managed-mode.md).
+[managed mode](cluster.md#managed-mode).
 
 In the syntax, `[...]` is optional, `<...>` is a required choice, `(...)` is a group, and `...` repeats.
 """
@@ -151,7 +151,7 @@ curl -g 'http://127.0.0.1:9121/metrics?name[]=redis_up&name[]=redis_db_keys'
 | `/metrics` | Prometheus text format, or OpenMetrics if the `Accept` header allows OpenMetrics |
 | `/livez` | Liveness probe: 200 while the server responds |
 | `/readyz` | Readiness probe: 200 if the server is ready, otherwise 503 with the reason |
-| `/primary-site` | Like `/readyz`, but 503 on every member of a [standby site](../how-to/site-clients.md) |
+| `/primary-site` | Like `/readyz`, but always 503 at a [standby site](../how-to/disaster-recovery.md) |
 
 A server is ready when all of the following are true:
 

@@ -16,11 +16,8 @@ from testbed.processes import environment
 from testbed.s3 import CREDENTIALS, object_names, s3_server
 from tests.backup.manual import shell_lines
 
-LOCAL = (
-    ("how-to/backup.md", "Back up without Kubernetes"),
-    ("how-to/restore.md", "Restore without Kubernetes"),
-    ("how-to/restore.md", "Export an RDB file"),
-)
+PAGE = "standalone/backup.md"
+LOCAL = ("Back up", "Restore", "Export an RDB file")
 
 
 def run(script: str, directory: Path) -> None:
@@ -38,7 +35,7 @@ def run(script: str, directory: Path) -> None:
 
 @pytest.mark.process
 def test_every_command_of_the_page_runs(tmp_path: Path) -> None:
-    found = [line for section in LOCAL for line in shell_lines(*section)]
+    found = [line for section in LOCAL for line in shell_lines(PAGE, section)]
     assert {line.split()[1] for line in found if line.startswith("redoubt-backup")} == {
         "create",
         "list",
@@ -70,7 +67,7 @@ def test_the_commands_for_a_bucket_run(tmp_path: Path) -> None:
 
 @pytest.mark.process
 def test_the_commands_of_point_in_time_recovery_run(tmp_path: Path) -> None:
-    mkdir, archive, *rest = shell_lines("how-to/point-in-time-recovery.md", "Archive without Kubernetes")
+    mkdir, archive, *rest = shell_lines(PAGE, "Archive every write")
     # The guide tells the reader to wait for this log line.
     wait = "until grep -q 'Timeline .* begins' log; do kill -0 $!; sleep 0.2; done"
     lines = [

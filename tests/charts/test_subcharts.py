@@ -1,4 +1,4 @@
-"""Both charts work as conditional dependencies, as docs/how-to/subchart.md shows."""
+"""Both charts work as conditional dependencies, as docs/how-to/gitops.md shows."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ pytestmark = pytest.mark.cluster
 
 def parent_chart(directory: Path, chart: Path = CLUSTER_CHART) -> Path:
     """Write the guide's chart, with this dependency under the alias `redis`."""
-    (_, dependencies), (_, values), _ = blocks("how-to/subchart.md")
+    (_, dependencies), (_, values), _ = blocks("how-to/gitops.md", "Use Redoubt as a sub-chart")
     shutil.copytree(chart, directory / "charts" / chart.name)
     header = "apiVersion: v2\nname: shop\nversion: 1.0.0\n"
     (directory / "Chart.yaml").write_text(header + dependencies.replace(CLUSTER_CHART.name, chart.name))

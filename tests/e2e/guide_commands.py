@@ -17,10 +17,15 @@ from devcluster.deployment import REPOSITORY, Deployment
 BLOCK = re.compile(r"^( *)```sh\n(.*?)^\1```", re.MULTILINE | re.DOTALL)
 
 
-def commands_by_section(guide: str) -> dict[str, str]:
-    """Return the commands of each section that has any, by heading and in page order."""
+def commands_by_section(guide: str, part: str = "") -> dict[str, str]:
+    """Return the commands of each section that has any, by heading and in page order.
+
+    With `part`, the sections are the subsections of that second-level heading.
+    """
     text = (REPOSITORY / "docs" / "how-to" / guide).read_text()
-    sections = (section.partition("\n") for section in text.split("\n## ")[1:])
+    if part:
+        text = text.split(f"\n## {part}\n")[1].partition("\n## ")[0]
+    sections = (section.partition("\n") for section in text.split("\n### " if part else "\n## ")[1:])
     return {
         heading: "".join(textwrap.dedent(block) for _, block in blocks)
         for heading, _, body in sections

@@ -38,7 +38,7 @@ KINDS = "redoubtbackups,redoubtbackupschedules"
 def followed(endpoint: str, cluster: str) -> Iterator[tuple[str, Any]]:
     """Yield the steps of the guides in their order: manifests by kind, and commands."""
     found = blocks("how-to/backup.md", "Create a backup") + blocks("how-to/backup.md", "Scheduled backups")
-    for language, printed in found + blocks("how-to/restore.md", "Restore with a manifest"):
+    for language, printed in found + blocks("how-to/backup.md", "Restore with a manifest"):
         text = printed.replace("https://s3.example.com", endpoint)
         text = text.replace("clusterName: demo", f"clusterName: {cluster}")
         for name, value in CREDENTIALS.items():

@@ -92,7 +92,8 @@ def check_console(deployment: Deployment, application: Application) -> None:
 
 
 def test_a_cache_follows_its_target(deployment: Deployment) -> None:
-    policy, estimate, causes, prefixes, recommend, apply = commands_by_section("size-a-cache.md").values()
+    sections = commands_by_section("size-a-cache.md")
+    report, policy, estimate, causes, prefixes, recommend, apply = sections.values()
     create(
         deployment,
         shards=1,
@@ -118,7 +119,7 @@ def test_a_cache_follows_its_target(deployment: Deployment) -> None:
         lambda: application.info.get("hit_ratio_at_200_percent", 0) > 0.9, "the cache is warm"
     )
     with ThreadPoolExecutor(1) as pool:  # Without traffic, the short window would lose its estimate.
-        commands = pool.submit(run_as_printed, deployment, estimate + causes + prefixes + recommend)
+        commands = pool.submit(run_as_printed, deployment, estimate + causes + report + prefixes + recommend)
         application.run_until(commands.done, "the commands have run")
     assert re.search(r"Cache: +The hit ratio is \d+%\. It would be \d+% with 256Mi", commands.result())
     assert re.search(r"keys use \S+ on 1 of 1 shards", commands.result())

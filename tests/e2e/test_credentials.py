@@ -13,7 +13,7 @@ from tests.e2e.guide_commands import commands_by_section, run_as_printed
 
 pytestmark = [pytest.mark.cluster, pytest.mark.proof]
 
-GUIDE = commands_by_section("credentials.md")
+GUIDE = commands_by_section("authentication.md", "RedoubtUsers")
 USER_CRD = "redoubtusers.redoubt.dev"
 
 

@@ -39,7 +39,7 @@ METRICS_API = {  # A CRD takes the place of metrics-server.
 @pytest.fixture
 def autoscaled(deployment: Deployment) -> Iterator[Deployment]:
     """A cluster that does not exist yet, with the guide's HPA but no stabilization window."""
-    [(_, text)] = blocks("how-to/autoscaling.md", "HorizontalPodAutoscaler and KEDA")
+    [(_, text)] = blocks("how-to/scaling.md", "HorizontalPodAutoscaler and KEDA")
     autoscaler = yaml.safe_load(text.replace("demo", deployment.name))
     autoscaler["spec"]["behavior"]["scaleDown"]["stabilizationWindowSeconds"] = 0
     manifests = json.dumps(METRICS_API) + json.dumps(autoscaler)

@@ -23,7 +23,7 @@ def is_accepted(deployment: Deployment, password: str) -> bool:
 
 
 def test_the_commands_of_the_page_run_as_printed(serving: Deployment) -> None:
-    """Run all of docs/how-to/passwords.md, and check which sections change the password."""
+    """Run the guide's part on the password, and check which sections change the password."""
     changes_password = {
         "Read the password": False,
         "Rotate the password": True,
@@ -32,7 +32,7 @@ def test_the_commands_of_the_page_run_as_printed(serving: Deployment) -> None:
         "Revoke a leaked password": True,
         "Use your own Secret": True,
     }
-    sections = commands_by_section("passwords.md")
+    sections = commands_by_section("authentication.md", "The cluster's password")
     assert list(sections) == list(changes_password)
     earlier: set[str] = set()
     for heading, commands in sections.items():

@@ -60,8 +60,8 @@ def refuse(deployment: Deployment, password: str, user: str) -> bool:
 
 
 def test_the_commands_of_the_page_make_a_user_and_change_its_password(serving: Deployment) -> None:
-    """Run all of docs/how-to/users.md."""
-    blocks = list(commands_by_section("users.md").values())
+    """Run the part on ACL users of docs/how-to/authentication.md."""
+    blocks = list(commands_by_section("authentication.md", "ACL users").values())
     assert len(blocks) == 3
     passwords = []
     pods = {pod["metadata"]["uid"] for pod in serving.pods()}

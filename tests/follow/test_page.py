@@ -1,4 +1,4 @@
-"""The commands of docs/how-to/migrate-from-redis.md run as printed, one after the other, in one shell."""
+"""The commands of a migration and its rollback run as printed, one after the other, in one shell."""
 
 from __future__ import annotations
 
@@ -15,15 +15,13 @@ from testbed.process_cluster import HOST, ask
 from testbed.processes import environment
 from tests.backup.manual import shell_lines
 
-PAGE = "how-to/migrate-from-redis.md"
+SECTIONS = (("standalone/migrate.md", "Run a migration"), ("how-to/migrate-from-redis.md", "Roll back"))
 CLOSE = 'until redoubt-follow status --to "$1" | grep Following; do sleep 0.2; done'
 
 
 @pytest.mark.process
 def test_every_command_of_the_page_runs(tmp_path: Path) -> None:
-    there, back = (
-        "\n".join(shell_lines(PAGE, one)) + "\n" for one in ("Migrate without Kubernetes", "Roll back")
-    )
+    there, back = ("\n".join(shell_lines(*one)) + "\n" for one in SECTIONS)
     with server_process("--bind", HOST) as old, server_process("--bind", HOST) as new:
         ask(old, "SET", "greeting", "hello")
         # A person reads the status until it says that the copy is there.

@@ -174,8 +174,8 @@ def test_the_roles_grant_exactly_the_permissions_that_the_operator_uses(
     assert asked == granted(charted())
 
 
-def test_the_page_on_security_gives_a_reason_for_each_right() -> None:
-    text = (ROOT / "docs" / "concepts/security.md").read_text()
+def test_the_manual_gives_a_reason_for_each_right() -> None:
+    text = (ROOT / "docs" / "reference/operator-configuration.md").read_text()
     page = text.partition("## RBAC permissions of the operator\n")[2]
     rows = [row.split("|")[1:3] for row in page.splitlines() if row.startswith("| `")]
     told = {

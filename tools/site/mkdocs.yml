@@ -27,86 +27,54 @@ nav:
   - Getting started:
       - getting-started/quick-start.md
       - getting-started/installation.md
-      - getting-started/single-server.md
       - getting-started/production-checklist.md
       - getting-started/comparison.md
   - How-to guides:
-      - Connect:
+      - Applications:
           - how-to/connect.md
-          - how-to/semantic-search.md
-          - how-to/stable-addresses.md
           - how-to/external-access.md
+          - how-to/semantic-search.md
           - how-to/migrate-from-redis.md
           - how-to/migrate-from-bitnami.md
-      - Configure and scale:
+      - Configuration:
           - how-to/server-configuration.md
-          - how-to/resources.md
           - how-to/storage.md
-          - how-to/durability.md
-          - how-to/scheduling.md
-          - how-to/zone-local-reads.md
           - how-to/customization.md
-          - how-to/job-pods.md
-          - how-to/service-mesh.md
-          - how-to/resharding.md
-          - how-to/autoscaling.md
+          - how-to/scaling.md
           - how-to/size-a-cache.md
-      - Secure:
-          - how-to/passwords.md
-          - how-to/users.md
-          - how-to/credentials.md
-          - how-to/share-a-cluster.md
-          - how-to/certificate-login.md
-          - how-to/audit-log.md
+      - Security:
+          - how-to/authentication.md
           - how-to/tls.md
-      - Back up and restore:
+          - how-to/share-a-cluster.md
+      - Recovery:
+          - how-to/node-failure.md
           - how-to/backup.md
-          - how-to/restore.md
-          - how-to/kept-copies.md
           - how-to/point-in-time-recovery.md
           - how-to/disaster-recovery.md
-          - how-to/site-clients.md
-      - Operate:
+      - Operations:
           - how-to/monitoring.md
-          - how-to/console.md
-          - how-to/rolling-updates.md
-          - how-to/maintenance-window.md
-          - how-to/switchover.md
-          - how-to/hibernation.md
+          - how-to/maintenance.md
           - how-to/upgrade.md
           - how-to/gitops.md
-          - how-to/subchart.md
-      - Without Kubernetes:
-          - how-to/standalone-cluster.md
-          - how-to/sentinel.md
   - Concepts:
       - concepts/operator.md
-      - concepts/high-availability.md
       - concepts/topologies.md
-      - concepts/security.md
-      - concepts/managed-mode.md
-      - concepts/cluster.md
-      - concepts/sharded-search.md
+      - concepts/high-availability.md
       - concepts/replication.md
-      - concepts/synchronous-replication.md
-      - concepts/sites.md
       - concepts/persistence.md
       - concepts/memory.md
-      - concepts/memory-limit.md
-      - concepts/connection-memory.md
-      - concepts/waiting.md
       - concepts/overload.md
-      - concepts/transactions.md
-      - concepts/pubsub.md
-      - concepts/streams.md
-      - concepts/json.md
-      - concepts/arrays.md
-      - concepts/bloom-filters.md
-      - concepts/vector-sets.md
-      - concepts/search-indexes.md
-      - concepts/scripting.md
+      - concepts/security.md
+  - Without Kubernetes:
+      - standalone/single-server.md
+      - standalone/installation.md
+      - standalone/sentinel.md
+      - standalone/cluster.md
+      - standalone/backup.md
+      - standalone/migrate.md
+      - standalone/sites.md
   - Reference:
-      - Kubernetes:
+      - Resources:
           - reference/api.md
           - reference/api-backups.md
           - reference/api-users.md
@@ -114,38 +82,66 @@ nav:
           - reference/status.md
           - reference/blockers.md
           - reference/events.md
-          - reference/kubectl.md
+      - Operator:
           - reference/operator-configuration.md
           - reference/operator-metrics.md
-      - Server:
+          - reference/autoscaling.md
+      - Commands and data types:
           - reference/commands.md
+          - reference/transactions.md
+          - reference/scripting.md
+          - reference/pubsub.md
+          - reference/streams.md
+          - reference/json.md
+          - reference/arrays.md
+          - reference/bloom-filters.md
+          - reference/vector-sets.md
+      - Search:
+          - reference/search-indexes.md
           - reference/search-queries.md
           - reference/search-commands.md
+          - reference/sharded-search.md
           - reference/search-differences.md
+      - Server:
           - reference/configuration.md
           - reference/metrics.md
           - reference/diagnostics.md
+          - reference/memory.md
+          - reference/connections.md
+          - reference/replication.md
+          - reference/cluster.md
+          - reference/file-formats.md
+      - Access:
           - reference/acl.md
           - reference/isolation.md
-          - reference/platforms.md
           - reference/tls.md
+          - reference/audit-log.md
+      - Tools:
+          - reference/kubectl.md
+          - reference/console.md
           - reference/cli.md
-      - reference/backup-cli.md
-      - reference/object-stores.md
-      - reference/redis-compatibility.md
-      - reference/compatibility.md
-      - reference/benchmarks.md
-      - reference/glossary.md
+          - reference/backup-cli.md
+          - reference/object-stores.md
+          - reference/migration.md
+      - Product:
+          - reference/redis-compatibility.md
+          - reference/compatibility.md
+          - reference/platforms.md
+          - reference/benchmarks.md
+          - reference/glossary.md
   - Troubleshooting:
       - troubleshooting/index.md
       - troubleshooting/alerts.md
   - Development:
-      - development/testing.md
-      - development/memory-parity.md
-      - development/devcluster.md
-      - development/realnode.md
-      - development/performance.md
-      - development/benchmarks.md
-      - development/protocol-extensions.md
-      - development/releases.md
+      - Tests:
+          - development/testing.md
+          - development/memory-parity.md
+          - development/devcluster.md
+          - development/realnode.md
+          - development/releases.md
+      - Design:
+          - development/performance.md
+          - development/benchmarks.md
+          - development/resource-control.md
+          - development/protocol-extensions.md
       - decisions/index.md

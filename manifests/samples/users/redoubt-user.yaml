@@ -1,6 +1,6 @@
 # An ACL user of the cluster in user-policy.yaml. The operator generates the Secret shop-redoubt-user.
 #
-# Guide: docs/how-to/credentials.md
+# Guide: docs/how-to/authentication.md#redoubtusers
 apiVersion: redoubt.dev/v1alpha1
 kind: RedoubtUser
 metadata:

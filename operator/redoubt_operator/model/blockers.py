@@ -51,13 +51,14 @@ class BlockerReason(DeclaredBlocker):
     PROMOTION_UNPROVEN = (
         BlockerType("PromotionUnproven", Priority.OUTAGE, Stalls.SOMETIMES, grace_s=5),
         "No member of a synchronous shard can prove that it has every acknowledged write.",
-        "[Recover the missing members, or accept the loss](../how-to/durability.md#recover-a-blocked-shard).",
+        "[Recover the missing members, or accept the "
+        "loss](../how-to/node-failure.md#recover-a-blocked-shard).",
     )
     WRITES_BLOCKED = (
         BlockerType("WritesBlocked", Priority.OUTAGE, Stalls.NO, grace_s=5),
         "A synchronous master has too few replicas.",
         "Recover the replicas, or [mark a lost node as out of "
-        "service](../how-to/durability.md#recover-a-blocked-shard).",
+        "service](../how-to/node-failure.md#recover-a-blocked-shard).",
     )
     SITE_STANDBY_HAS_DATA = (
         BlockerType("SiteStandbyHasData", Priority.OUTAGE, Stalls.YES),
@@ -184,7 +185,7 @@ class BlockerReason(DeclaredBlocker):
     VOLUME_UNUSABLE = (
         BlockerType("VolumeUnusable", Priority.MEMBER, Stalls.YES),
         "A volume is pinned to a lost node or has damaged files. The evidence says why the operator does "
-        "not [replace the volume](../how-to/storage.md#replace-a-failed-volume).",
+        "not [replace the volume](../how-to/node-failure.md#replace-a-failed-volume).",
         "Run the command in the hint.",
     )
     SCRIPT_BLOCKS_SERVER = (
@@ -218,7 +219,8 @@ class BlockerReason(DeclaredBlocker):
     LAST_COPY = (
         BlockerType("LastCopy", Priority.OPERATION, Stalls.SOMETIMES, grace_s=5),
         "Deleting a Pod would destroy data that no other member provably has.",
-        "[Fetch and delete the file](../how-to/kept-copies.md), or wait until the member is in sync.",
+        "[Fetch and delete the file](../how-to/node-failure.md#recover-writes-from-a-kept-copy), or wait "
+        "until the member is in sync.",
     )
     ROLL_WAITS = (
         BlockerType("RollWaits", Priority.OPERATION, Stalls.NO, grace_s=5),
@@ -229,12 +231,12 @@ class BlockerReason(DeclaredBlocker):
         BlockerType("SurgeWaits", Priority.OPERATION, Stalls.NO),
         "No node or quota has room for the additional member of `update.surge`.",
         "Add capacity, or wait for the "
-        "[fallback](../how-to/rolling-updates.md#keep-every-copy-during-an-update).",
+        "[fallback](../how-to/maintenance.md#keep-every-copy-during-an-update).",
     )
     ROLL_HALTED = (
         BlockerType("RollHalted", Priority.OPERATION, Stalls.YES),
         "An updated Pod cannot start, crashes or does not sync. No other Pod is updated, and a member with "
-        "the previous template [stands in](../how-to/rolling-updates.md).",
+        "the previous template [stands in](../how-to/maintenance.md).",
         "Correct or revert the spec.",
     )
     BUDGET_REFUSES = (
@@ -255,7 +257,7 @@ class BlockerReason(DeclaredBlocker):
     )
     MEMORY_TOO_SMALL = (
         BlockerType("MemoryTooSmall", Priority.OPERATION, Stalls.SOMETIMES),
-        "The spec [reduces the memory](../how-to/resources.md#reduce-memory), but the data would not fit or "
+        "The spec [reduces the memory](../how-to/scaling.md#reduce-memory), but the data would not fit or "
         "its size is unknown. The members keep their memory.",
         "Revert the change, use the limit in the hint, delete keys, or add shards.",
     )
@@ -384,7 +386,7 @@ class BlockerReason(DeclaredBlocker):
     NO_STABLE_ADDRESS = (
         BlockerType("NoStableAddress", Priority.ACCESS, Stalls.NO),
         "A server image is too old, a sidecar uses port 6381, or the certificate lacks the name of a "
-        "[stable address](../how-to/stable-addresses.md).",
+        "[stable address](../how-to/connect.md#stable-addresses).",
         "Update the image, move the sidecar, or add the name.",
     )
     NO_EXTERNAL_ADDRESS = (

@@ -115,7 +115,7 @@ class MemberStatus:
     synchronous_reason: str = ""  # The code for the blocker. An older server does not report it.
     synchronous_missing: str = ""
     synchronous_successor: str = ""
-    # Reported only by a member of a site. See docs/concepts/sites.md.
+    # Reported only by a member of a site. See docs/standalone/sites.md.
     site_name: str = ""
     site_role: str = ""
     site_primary: str = ""

@@ -5,7 +5,7 @@ therefore released only if the gain is large: promptly after the dataset shrinks
 client buffers shrink or the RSS outgrows the data. Gaps between small values are left alone, because they are
 soon reused.
 
-docs/concepts/memory.md has the measurements.
+docs/reference/memory.md has the measurements.
 """
 
 from __future__ import annotations

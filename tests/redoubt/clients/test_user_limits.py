@@ -310,7 +310,7 @@ def test_a_malformed_limit_changes_nothing(value):
 
 
 def test_a_server_starts_with_the_example_of_the_guide():
-    example = (ROOT / "docs/how-to/share-a-cluster.md").read_text().split("```text\nuser shop")[1]
+    example = (ROOT / "docs/standalone/single-server.md").read_text().split("```text\nuser shop")[1]
     config = Config(lambda path: "user shop" + example.partition("```")[0])
     file.load(config, ["redis.conf"])
     account = Node(config, Random(1), 0).state.accounts.by_name[b"shop"]

@@ -260,4 +260,4 @@ def test_a_departed_client_is_freed_although_its_input_is_unread(new_case, reaso
 
 @EACH_REASON
 def test_the_manual_explains_each_reason(reason):
-    assert f"| `{reason.name}` |" in (ROOT / "docs/concepts/waiting.md").read_text()
+    assert f"| `{reason.name}` |" in (ROOT / "docs/reference/connections.md").read_text()

@@ -1,7 +1,7 @@
 """Real Sentinels replace a killed master of ours by its replica, and make it one when it comes back.
 
 Two groups of three at the same time: Redis's with one password for all, and Valkey's with the ACL users of
-docs/how-to/sentinel.md. SENTINEL DEBUG shortens their periods. A redis-py client keeps writing.
+docs/standalone/sentinel.md. SENTINEL DEBUG shortens their periods. A redis-py client keeps writing.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ pytestmark = [
 
 Login = tuple[tuple[str, str], tuple[str, str]]
 SERVER = ["bind 127.0.0.1", "repl-diskless-sync-delay 0"]
-PAGE = Path(__file__).parents[3] / "docs" / "how-to/sentinel.md"
+PAGE = Path(__file__).parents[3] / "docs" / "standalone/sentinel.md"
 PERIODS = ("INFO-PERIOD", "PUBLISH-PERIOD", "ASK-PERIOD", "PING-PERIOD")
 
 

@@ -1,6 +1,6 @@
 """A script cannot crash the server, escape its limits or corrupt the protocol.
 
-The cases include the published Lua vulnerabilities of Redis. docs/concepts/security.md lists them.
+The cases include the published Lua vulnerabilities of Redis. docs/reference/scripting.md lists them.
 """
 
 from __future__ import annotations

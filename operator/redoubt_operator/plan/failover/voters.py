@@ -8,7 +8,7 @@ replicas must never be able to elect a master while the current master accepts w
 new list starts only after the old list is cleared. A returning member is updated then, and elects no master
 while its list is older than the master's.
 
-The server side is REDOUBT VOTERS (docs/concepts/managed-mode.md).
+The server side is REDOUBT VOTERS (docs/development/protocol-extensions.md).
 """
 
 from typing import Final

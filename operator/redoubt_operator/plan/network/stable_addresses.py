@@ -201,7 +201,5 @@ def _await_certificate(view: ClusterView, addresses: Iterable[Address], draft: D
         evidence = (
             f"The members' certificate does not cover {uncovered[0]}, so TLS clients receive a Pod's name."
         )
-        hint = (
-            "Add the names of the stable addresses to the certificate (see docs/how-to/stable-addresses.md)."
-        )
+        hint = "Add the names of the stable addresses to the certificate (see docs/how-to/tls.md)."
         draft.block(Blocker(BlockerReason.NO_STABLE_ADDRESS, evidence, hint))

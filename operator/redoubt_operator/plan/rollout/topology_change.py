@@ -8,7 +8,7 @@ member runs the new topology. In both directions, a normal rolling update replac
 A write to another database during a change to Cluster reverts the change. No data is lost, because a member
 that cannot store the key never syncs.
 
-The server side is `cluster-protocol` (docs/concepts/topologies.md).
+The server side is `cluster-protocol` (docs/standalone/cluster.md).
 """
 
 from dataclasses import dataclass, replace

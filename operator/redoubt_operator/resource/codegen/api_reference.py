@@ -61,7 +61,7 @@ USER_HEAD: Final = f"""# RedoubtUser API reference
 
 This page lists every field of the `{names.USER_KIND}` custom resource (short name `rdu`) in
 `{names.API_VERSION}`. `metadata.name` has at most {USER_NAME_MAX} characters. For examples, see
-[Credentials for applications](../how-to/credentials.md).
+[RedoubtUsers](../how-to/authentication.md#redoubtusers).
 """
 
 STORE_HEAD: Final = """## Store
@@ -86,22 +86,23 @@ the name that it was created with.
 | --- | --- |"""
 
 GUIDES: Final = {
-    "hibernationSchedule": "[Hibernation](../how-to/hibernation.md)",
-    "autoscaling": "[Autoscaling](../how-to/autoscaling.md)",
-    "resources": "[Resources](../how-to/resources.md)",
+    "hibernationSchedule": "[Hibernation](../how-to/scaling.md#hibernation)",
+    "autoscaling": "[Autoscaling](../how-to/scaling.md#autoscaling)",
+    "resources": "[Resources](../how-to/scaling.md#resize-pods)",
     "memory": "[Memory](../concepts/memory.md)",
     "storage": "[Storage](../how-to/storage.md)",
     "persistence": "[Persistence](../concepts/persistence.md)",
-    "auth": "[Passwords](../how-to/passwords.md)",
+    "auth": "[Passwords](../how-to/authentication.md#the-clusters-password)",
     "tls": "[TLS](../how-to/tls.md)",
     "expose": "[External access](../how-to/external-access.md)",
-    "users": "[ACL users](../how-to/users.md)",
-    "userPolicy": "[Credentials for applications](../how-to/credentials.md)",
-    "placement": "[Scheduling](../how-to/scheduling.md)",
-    "update": "[Rolling updates](../how-to/rolling-updates.md) and [Resharding](../how-to/resharding.md)",
-    "durability": "[Durability](../how-to/durability.md)",
-    "maintenanceWindow": "[Maintenance window](../how-to/maintenance-window.md)",
-    "bootstrap": "[Restore](../how-to/restore.md) and [Migrate from Redis](../how-to/migrate-from-redis.md)",
+    "users": "[ACL users](../how-to/authentication.md#acl-users)",
+    "userPolicy": "[RedoubtUsers](../how-to/authentication.md#redoubtusers)",
+    "placement": "[Scheduling](../how-to/customization.md#scheduling)",
+    "update": "[Rolling updates](../how-to/maintenance.md) and [Resharding](../how-to/scaling.md#resharding)",
+    "durability": "[Durability](../how-to/storage.md#enable-synchronous-replication)",
+    "maintenanceWindow": "[Maintenance window](../how-to/maintenance.md#maintenance-window)",
+    "bootstrap": "[Restore](../how-to/backup.md#restore-a-backup) and "
+    "[Migrate from Redis](../how-to/migrate-from-redis.md)",
     "archive": "[Point-in-time recovery](../how-to/point-in-time-recovery.md)",
 }
 

@@ -1,6 +1,6 @@
 """Migrate slots and their keys between masters, for reshard, rebalance and fix.
 
-Two Redoubt nodes migrate all slots atomically with CLUSTER MIGRATESLOTS (docs/concepts/cluster.md), so
+Two Redoubt nodes migrate all slots atomically with CLUSTER MIGRATESLOTS (docs/reference/cluster.md), so
 clients see at most a MOVED. If either node is Redis or refuses, slots migrate one by one as in redis-cli:
 both nodes open the slot, MIGRATE moves the keys, and all masters learn the new owner. A failure then leaves
 open slots, which `fix` closes.

@@ -1,6 +1,6 @@
 """The directives for replication between sites.
 
-`redoubt.sites` reads them, and docs/concepts/sites.md explains how they work together.
+`redoubt.sites` reads them, and docs/standalone/sites.md explains how they work together.
 """
 
 from __future__ import annotations
