@@ -73,6 +73,9 @@ class Rounds:
         self._for_each(lambda one: place_masters(one, hit[one]) if one in hit else None)
         self._for_each(settle)
         self._for_each(Deployment.wait_armed)
+        for one, count in hit.items():
+            if any(node_of(one.master_of(shard)) != VICTIM for shard in range(count)):
+                raise RuntimeError(f"a master of {one.name} left {VICTIM} before the fault")
         # One shard stands for all that keep their master, because the probes compete for the nodes' CPU.
         probes = {
             one: [Probe(one, row["shard"]) for row in one.status("shards")[: hit[one] + 1]] for one in hit
@@ -83,8 +86,17 @@ class Rounds:
             self._platform.faults.nodes.heal(VICTIM)
             self._platform.faults.restore_node(VICTIM)
         self._platform.kubectl("wait", "--for=condition=Ready", f"node/{VICTIM}", "--timeout=100s")
+        self._wait_for_untainted_node()
         self._for_each(settle)
         return [_result(self._clusters[one], failure, probes[one], hit[one], began_s) for one in hit]
+
+    def _wait_for_untainted_node(self) -> None:
+        """The taints outlast NotReady by seconds, in which the operator would undo the next placement."""
+        Deployment(self._platform).wait_until(
+            lambda: not self._platform.read(f"/api/v1/nodes/{VICTIM}")["spec"].get("taints"),
+            TIMEOUT_S,
+            f"{VICTIM} has no taints",
+        )
 
     async def _hold(self, failure: Failure, probes: list[Probe]) -> float:
         """Hold a fault under the probes, and return the time at which it began."""

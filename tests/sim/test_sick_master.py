@@ -169,13 +169,16 @@ def test_a_fault_that_follows_the_master_does_not_move_the_role_back():
     assert len(stage.masters) == 2
 
 
-def test_a_sick_member_that_gets_the_role_back_hands_over_again():
+@pytest.mark.parametrize("is_healed", [False, True])
+def test_a_member_that_gets_the_role_back_hands_over_again_only_if_it_is_still_sick(is_healed):
     stage = Ward(1, "pair")
     stage.afflict("disk", [stage.master])
     stage.work(30_000)
+    if is_healed:
+        stage.world.hosts[stage.master].fsync_ms = 0
     stage.must(stage.masters[1], "REDOUBT", "HANDOVER")
     stage.work(30_000)
-    assert (stage.masters, stage.lost()) == (stage.masters[:2] * 2, [])
+    assert (len(stage.masters), stage.lost()) == (3 if is_healed else 4, [])
 
 
 def test_a_directive_turns_the_handover_off():

@@ -16,7 +16,7 @@ from redoubt.clients import pauses
 from redoubt.cluster.failover.manual_failover import ORDER_TIMEOUT_MS, ManualFailover
 from redoubt.cluster.health.disk import DiskWatch
 from redoubt.cluster.health.packet_loss import CLIENT, MEMBER, OPERATOR, LossWatch, Tally
-from redoubt.cluster.health.windows import WINDOW_MS
+from redoubt.cluster.health.windows import REPEATED_MIN, WINDOW_MS
 from redoubt.cluster.migration.manager import Migrations
 from redoubt.cluster.model.nodes import NOFAILOVER, ClusterNode
 
@@ -114,7 +114,9 @@ class SickMaster:
             self._held_until_ms = now_ms + HOLD_DOWN_MS
         if now_ms >= self._held_until_ms:
             self.handed_over = ""
-        self.sickness = self._diagnose() if self.topology.myself.owns_slots else ""
+        # A fault that ended before a promotion must not undo that promotion.
+        is_new = now_ms - self.manual_failover.election.voter.master_since_ms < (REPEATED_MIN + 1) * WINDOW_MS
+        self.sickness = self._diagnose() if self.topology.myself.owns_slots and not is_new else ""
         self.state.replication.fitness = "" if master is None else self._fitness(master)
 
     def _diagnose(self) -> str:
