@@ -78,6 +78,7 @@ def _parser() -> argparse.ArgumentParser:
     add("--element-bytes", nargs="+", type=int, help="Size of an element, from 10 to 4000000.")
     add("--share", nargs="+", type=float, help="Size of the value as a share of maxmemory.")
     add("--level", nargs="+", type=float, help="Share of maxmemory in use.")
+    add("--skewed", dest="is_skewed", action="append_const", const=True, help="Add two very long elements.")
     add("--cache", dest="is_cache", action="append_const", const=True, help="Use an eviction policy.")
     add("--noeviction", dest="is_cache", action="append_const", const=False, help="Use no eviction policy.")
     return parser

@@ -18,6 +18,8 @@ from campaigns.memory.parity.workloads import Match, Workload
 CASES_PER_SOURCE: Final = 6
 # The CPU time of a case follows the number of elements. Only longer elements reach the largest sizes.
 ELEMENTS_MAX: Final = 300_000
+# At this level, a server without an eviction policy refuses every write that adds data.
+OVERFULL: Final = 1.02
 
 
 class Form(StrEnum):
@@ -56,8 +58,9 @@ class Choices:
 
     form: Sequence[Form] = (Form.ALONE, *Form)
     element_bytes: Sequence[int] = (10, 36, 100, 1000, 20_000, 1_000_000)
-    share: Sequence[float] = (0.05, 0.1, 0.15, 0.2, 0.3, 0.4, 0.5)
-    level: Sequence[float] = (0.7, 0.8, 0.9, 0.95, 1.0)
+    share: Sequence[float] = (0.005, 0.05, 0.1, 0.15, 0.2, 0.3, 0.4, 0.5)
+    level: Sequence[float] = (0.0, 0.7, 0.8, 0.9, 0.95, 1.0, OVERFULL)
+    is_skewed: Sequence[bool] = (False, False, True)
     is_cache: Sequence[bool] = (False, True)
 
 
@@ -70,7 +73,9 @@ def draw(
         kind = remaining[0].kind
         element_bytes = 20_000 if kind is Kind.STRING else random.choice(choices.element_bytes)
         count = int(random.choice(choices.share) * maxmemory_bytes) // (element_bytes + OVERHEAD_BYTES)
-        source = Source(kind, min(max(count, 2), ELEMENTS_MAX), element_bytes)
+        source = Source(
+            kind, min(max(count, 2), ELEMENTS_MAX), element_bytes, random.choice(choices.is_skewed)
+        )
         group = [workload for workload in remaining if workload.kind is kind][:CASES_PER_SOURCE]
         for workload in sorted(group, key=lambda workload: not workload.is_read_only):
             remaining.remove(workload)
@@ -112,6 +117,15 @@ FIXED_CASES: Final = {
     "large-set": _fixed("SET $result $text", Source(Kind.STRING, 1000, 20_000), 1),
     "replace-string": _fixed("SET $first x GET", Source(Kind.STRING, 2400, 20_000), 0.8, Form.SCRIPT),
     "lua-table": _fixed("EVAL $records 0 100000", _NOTHING, 1),
+    "skewed-backlog": _fixed(
+        "XREADGROUP GROUP group reader STREAMS $first >", Source(Kind.STREAM, 2000, 100, is_skewed=True), 0
+    ),
+    "delete-keys": _fixed("DEL $names", Source(Kind.KEYS, 600_000, 36), OVERFULL),
+    "delete-fields": _fixed("HDEL $first $names", Source(Kind.HASH, 600_000, 36), OVERFULL),
+    "delete-members": _fixed("ZREM $first $names", Source(Kind.SORTED_SET, 300_000, 100), OVERFULL),
+    "acknowledge-all": _fixed(
+        "XACKDEL $first group IDS $batch $names", Source(Kind.PENDING_STREAM, 300_000, 100), OVERFULL
+    ),
     "save-string": Case(
         Workload(Kind.STRING, "SAVE"), Source(Kind.STRING, 120, 1 << 20), Form.ALONE, 0.86, restarts=True
     ),

@@ -22,6 +22,7 @@ from testbed.pods.shard import Shard, running_shard, wait_until
 
 FILLER: Final = Random(0).randbytes(4000)
 FILLER_WRITE: Final = b"*4\r\n$5\r\nSETEX\r\n$%d\r\n%b\r\n$7\r\n1000000\r\n$4000\r\n%b\r\n"
+EXCESS: Final = b"{p}excess"
 # The filler changes in steps of 0.6% of maxmemory at 256Mi.
 FILLER_STEP: Final = 250
 # Above maxmemory, both servers refuse every write without an eviction policy.
@@ -88,6 +89,8 @@ class Side:
             if key not in self._intact:
                 self._build(case.source, key)
         self._fill(case.level if case.is_cache else min(case.level, NOEVICTION_LEVEL_MAX))
+        if case.level > 1 and not case.is_cache:
+            self._overfill(case.level)
         self.shard.wait_for_replica(CATCH_UP_MS_MAX / 1000)
         if self.profile.is_reference:  # The free pages of earlier cases would raise the peak.
             for member in self.shard.members:
@@ -123,7 +126,7 @@ class Side:
 
     def _delete_changed_values(self) -> None:
         client, source = self.shard.master.client, self._source
-        client.must("DEL", *(key for key in KEYS if key not in self._intact))
+        client.must("DEL", EXCESS, *(key for key in KEYS if key not in self._intact))
         if source is not None and source.kind is Kind.KEYS and FIRST not in self._intact:
             for page in source.pages(range(source.count * 3 // 2)):
                 client.must("DEL", *source.names(page))
@@ -158,6 +161,11 @@ class Side:
         while master.fullness() < level and master.counter("evicted_keys") == evicted:
             self._filler_steps += 1
             self._write(b"".join([FILLER_WRITE % (len(key), key, FILLER) for key in self._last_filler()]))
+
+    def _overfill(self, level: float) -> None:
+        """Pass maxmemory with one short command, since each later write is refused."""
+        size_bytes = int((level - self.shard.master.fullness()) * self.profile.maxmemory_bytes)
+        self._write(encode("SETRANGE", EXCESS, size_bytes, "x"))
 
     def _shrink(self, level: float) -> None:
         while self._filler_steps and self.shard.master.fullness() > level:

@@ -1,7 +1,7 @@
 """The values that the workloads of the parity check read and change.
 
-All elements of a value have the same size, and contain no line break. Raw replies can therefore be compared
-without decoding them. Elements are random text, so compression does not hide their size.
+Elements contain no line break. Raw replies can therefore be compared without decoding them.
+Elements are random text, so compression does not hide their size.
 """
 
 from __future__ import annotations
@@ -26,6 +26,7 @@ PAGE_BYTES: Final = 256 << 10
 OVERHEAD_BYTES: Final = 80
 NUMBER_BYTES: Final = 10
 NOISE_BYTES: Final = 4 << 20
+OUTLIER_BYTES: Final = 500_000
 FAR_FUTURE_S: Final = 4_000_000_000
 
 
@@ -57,14 +58,20 @@ WRITERS: Final = {
 
 @dataclass(frozen=True, slots=True)
 class Source:
-    """A value of `count` elements. A string is the concatenation of its elements."""
+    """A value of `count` elements. A string is the concatenation of its elements.
+
+    In a skewed value, the first and the last element are outliers, which mislead an estimate.
+    """
 
     kind: Kind
     count: int
     element_bytes: int
+    is_skewed: bool = False
 
     def __str__(self) -> str:
-        return f"{self.kind} of {self.count:,} x {self.element_bytes:,} B"
+        return (
+            f"{'skewed ' if self.is_skewed else ''}{self.kind} of {self.count:,} x {self.element_bytes:,} B"
+        )
 
     @property
     def size_bytes(self) -> int:
@@ -81,7 +88,11 @@ class Source:
         """Return distinct elements that are not in sorted order. The shortest elements are integers."""
         noise, rest = _noise(), self.element_bytes - NUMBER_BYTES
         numbers = [10**9 + index * 2654435761 % (1 << 32) for index in indexes]
-        return [b"%d%b" % (n, noise[n % NOISE_BYTES : n % NOISE_BYTES + rest]) for n in numbers]
+        elements = [b"%d%b" % (n, noise[n % NOISE_BYTES : n % NOISE_BYTES + rest]) for n in numbers]
+        for index in (0, self.count - 1):
+            if self.is_skewed and index in indexes:
+                elements[indexes.index(index)] += noise[:OUTLIER_BYTES]
+        return elements
 
     def names(self, indexes: range) -> list[bytes]:
         """Return the arguments that address elements, such as fields or stream IDs."""
