@@ -6,6 +6,8 @@ keys and subscriptions. `redoubt.maintenance.memory.governor` decides when memor
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from operator import itemgetter
 from typing import TYPE_CHECKING, Final
 
 from redoubt.clients.memory import evict, is_listener, is_stalled, may_be_evicted
@@ -121,16 +123,20 @@ def _delayed_bytes(session: Session) -> int:
 
 
 def _registered_bytes(session: Session) -> int:
-    """Estimate the memory of the watched keys and the subscriptions, from the length of the first name."""
+    """Return the memory of the watched keys and the subscriptions."""
     size = 0
     if session.watched is not None:
-        for _, key in session.watched.keys:
-            size += len(session.watched.keys) * (NAME_BYTES + len(key))
-            break
+        keys = session.watched.keys
+        size += _names_bytes(map(itemgetter(1), keys), len(keys), NAME_BYTES)
     if session.subscriptions is not None:
         for kind in (CHANNEL, PATTERN, SHARD_CHANNEL):
             names = session.subscriptions.names[kind]
-            for name in names:
-                size += len(names) * ((PATTERN_BYTES if kind == PATTERN else NAME_BYTES) + len(name))
-                break
+            size += _names_bytes(iter(names), len(names), PATTERN_BYTES if kind == PATTERN else NAME_BYTES)
     return size
+
+
+def _names_bytes(names: Iterator[bytes], count: int, entry_bytes: int) -> int:
+    """A short first name stands for all. A long one could get a small client disconnected."""
+    first = len(next(names, b""))
+    lengths = count * first if first <= entry_bytes else first + sum(map(len, names))
+    return count * entry_bytes + lengths

@@ -237,7 +237,9 @@ def xclaim(ctx: Session, argv: list[bytes]) -> Reply:
     idle_ms_min = max(integer(argv[4], b"ERR Invalid min-idle-time argument for XCLAIM"), 0)
     now_ms = ctx.state.unix_ms()
     options = ClaimOptions(argv, now_ms)
-    if not _admit_claims(ctx, stream, len(options.ids), options.just_ids):
+    if options.just_ids:
+        ctx.require_growth(len(options.ids) * CLAIM_BYTES)
+    elif not admit_by_estimate(ctx, stream, len(options.ids), CLAIM_BYTES):
         ctx.require_growth(sum([measure_entry(stream, one) + CLAIM_BYTES for one in options.ids]))
     claim = Claim(ctx, argv, stream, group, options.just_ids)
     is_ahead = options.last_id > group.last_id
@@ -286,22 +288,16 @@ def xautoclaim(ctx: Session, argv: list[bytes]) -> Reply:
         else:
             raise arguments.syntax_error()
     stream, group = group_of(ctx, argv[1], argv[2])
-    if not _admit_claims(ctx, stream, min(count, group.pending.total), just_ids):
+    if not admit_by_estimate(ctx, stream, min(count, group.pending.total), CLAIM_BYTES):
         idle = pending_portions(group.pending, start, ID_MAX, count, ctx.state.unix_ms(), idle_ms_min)
-        ctx.require_growth(measure_pending(stream, idle, CLAIM_BYTES))
+        ctx.require_growth(
+            sum(map(len, idle)) * CLAIM_BYTES if just_ids else measure_pending(stream, idle, CLAIM_BYTES)
+        )
     claim = Claim(ctx, argv, stream, group, just_ids)
     deleted: list[Reply] = []
     next_id = _claim_idle(claim, start, count, idle_ms_min, deleted)
     claim.end(ctx)
     return [id_text(next_id), claim.replies.as_array(), deleted]
-
-
-def _admit_claims(ctx: Session, stream: Stream, count: int, just_ids: bool) -> bool:
-    """Return False if the caller must measure the entries."""
-    if just_ids:
-        ctx.require_growth(count * CLAIM_BYTES)
-        return True
-    return admit_by_estimate(ctx, stream, count, CLAIM_BYTES)
 
 
 def _claim_idle(claim: Claim, start: int, count: int, idle_ms_min: int, deleted: list[Reply]) -> int:
