@@ -6,7 +6,7 @@ from typing import Final
 
 from testbed.client_libraries import class_path_with, node_path_with, python_with
 
-PYTHON_PACKAGES: Final = ("celery[redis]==5.7.0", "cachelib==0.17.0", "django==5.2.*")
+PYTHON_PACKAGES: Final = ("celery[redis]==5.7.0", "rq==3.1.0", "cachelib==0.17.0", "django==5.2.*")
 JSON_PACKAGES: Final = ("redis-om==1.2.0", "langchain-redis==0.2.6")
 NODE_PACKAGES: Final = ("ioredis@5", "bullmq@5")
 JEDIS: Final = """\
@@ -21,7 +21,7 @@ JEDIS: Final = """\
 
 
 def python_of_clients() -> str:
-    """Return the Python that has Celery, cachelib and Django."""
+    """Return the Python that has Celery, RQ, cachelib and Django."""
     return python_with(*PYTHON_PACKAGES)
 
 

@@ -17,6 +17,7 @@ from redoubt.command_table.declare import (
     BLOCKING,
     DENYOOM,
     DRAINS,
+    ENQUEUES,
     MAY_REPLICATE,
     NO_MULTI,
     POPS,
@@ -154,7 +155,7 @@ def admit_as(ctx: Session, row: Row, argv: list[bytes], gates: int, flags: int) 
             holds.postpone(ctx, argv, wait_reasons.QUORUM)
         if refusal is not None:
             return refusal
-    refusal = write_refusal(ctx, gates, flags)
+    refusal = write_refusal(ctx, row, argv, gates, flags)
     if refusal is READ_ONLY and ctx.state.replication.is_standby and ctx.state.sites.divert_write(ctx, argv):
         return NO_REPLY
     if refusal is not None:
@@ -255,15 +256,13 @@ def admit_asking(ctx: Session, row: Row, argv: list[bytes]) -> Reply:
     return reply
 
 
-def write_refusal(ctx: Session, gates: int, flags: int) -> ErrorReply | None:
+def write_refusal(ctx: Session, row: Row, argv: list[bytes], gates: int, flags: int) -> ErrorReply | None:
     """Check the conditions that stop writes: maxmemory, disk errors, min-replicas and the replica role."""
-    if (
-        gates & GATE_MEMORY
-        and flags & DENYOOM
-        and not ctx.state.maintenance.has_room()
-        and not may_drain(ctx.state, flags)
-    ):
-        return memory_refusal(ctx.state)
+    if gates & GATE_MEMORY and flags & DENYOOM:
+        if flags & ENQUEUES and not ctx.state.maintenance.has_producers:
+            ctx.state.maintenance.has_producers = _extends_queue(ctx, row, argv)
+        if not ctx.state.maintenance.has_room() and not may_drain(ctx, row, argv, flags):
+            return memory_refusal(ctx.state)
     if gates & GATE_OVERFULL:
         return ErrorReply(ctx.state.memory.refusal("the command").text)
     if gates & GATE_DISK:
@@ -276,9 +275,20 @@ def write_refusal(ctx: Session, gates: int, flags: int) -> ErrorReply | None:
     return None
 
 
-def may_drain(state: ServerState, flags: int) -> bool:
-    """Return whether a consumer's command may run although the dataset is full."""
-    return flags & DRAINS != 0 and state.maintenance.has_room_to_drain()
+def may_drain(ctx: Session, row: Row, argv: list[bytes], flags: int) -> bool:
+    """Return whether a write may run although the dataset is full, because a consumer may need it.
+
+    Workers register, lock and record their jobs with ordinary writes, so only producers can be recognized.
+    """
+    maintenance = ctx.state.maintenance
+    if flags & DRAINS:
+        return maintenance.has_room_to_drain()
+    return not _extends_queue(ctx, row, argv) and maintenance.has_room_for_workers()
+
+
+def _extends_queue(ctx: Session, row: Row, argv: list[bytes]) -> bool:
+    """Workers also push their results and replies, but to new keys."""
+    return row.flags & ENQUEUES != 0 and ctx.db.get(argv[1]) is not None
 
 
 def memory_refusal(state: ServerState) -> ErrorReply:

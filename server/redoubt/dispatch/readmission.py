@@ -37,7 +37,7 @@ def readmit(ctx: Session, row: Row, argv: list[bytes]) -> Reply:
     if refusal is None and gates & GATE_NO_QUORUM:
         refusal = quorum_refusal(ctx, row, argv, row.flags)
     if refusal is None:
-        refusal = write_refusal(ctx, gates, row.flags)
+        refusal = write_refusal(ctx, row, argv, gates, row.flags)
     if refusal is not None:
         return QUEUED if refusal is NO_REPLY else refusal
     # Routing can start a pause, so `gates` may be out of date.

@@ -29,6 +29,8 @@ class MaintenanceHook:
         self.is_importing = False
         # Set while a writable replica expires the data of its own clients.
         self.is_expiring_locally = False
+        # Whether a client has added to a queue since the dataset was last well below maxmemory.
+        self.has_producers = False
         self.hit_ratio_curve = HitRatioCurve()
         self.growth = Growth()
         self.slot_load = SlotLoad()
@@ -43,6 +45,10 @@ class MaintenanceHook:
 
     def has_room_to_drain(self) -> bool:
         """Return whether a command with the flag DRAINS may run although `has_room` is False."""
+        return True
+
+    def has_room_for_workers(self) -> bool:
+        """Return whether a write that adds no job may run although `has_room` is False."""
         return True
 
     def expire_fields(

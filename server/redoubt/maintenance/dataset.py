@@ -56,6 +56,8 @@ NEAR_SHARE: Final = 32
 OUTRUN_SHARE: Final = 8
 # Consumers may exceed maxmemory by this fraction (1/N), because a job takes memory before it frees its own.
 DRAIN_SHARE: Final = 16
+# Their ordinary writes get less, because other clients can use up that part.
+WORKER_SHARE: Final = 20
 
 
 class Maintenance(MaintenanceHook):
@@ -104,6 +106,7 @@ class Maintenance(MaintenanceHook):
     def apply_config(self) -> str:
         config = self.state.config
         self.is_importing = config.import_mode
+        self.has_producers = False
         self.expiry.effort = config.active_expire_effort
         self.evictor.set_policy(
             config.maxmemory, config.maxmemory_policy, config.lfu_log_factor, config.lfu_decay_time
@@ -154,6 +157,12 @@ class Maintenance(MaintenanceHook):
         is_near = self.evictor.counted_bytes() <= limit_bytes + limit_bytes // DRAIN_SHARE
         return is_near and self.state.memory.can_begin_unit()
 
+    def has_room_for_workers(self) -> bool:
+        limit_bytes = self.evictor.limit_bytes + self.evictor.limit_bytes // WORKER_SHARE
+        # These writes can be lasting data, which must also fit into the replicas.
+        limit_bytes = min(limit_bytes, self.state.memory.dataset_limit_bytes or limit_bytes)
+        return self.has_producers and self.evictor.counted_bytes() <= limit_bytes and self.has_room_to_drain()
+
     def _may_skip_check(self) -> bool:
         """Return whether the dataset was far below the hard limit's allowance a few writes ago."""
         self._unchecked_writes -= 1
@@ -202,6 +211,9 @@ class Maintenance(MaintenanceHook):
                 self.evictor.note_measured(keyspace.table_bytes() - before)
             if keyspace.stamped_buckets:
                 clear_stamps(keyspace)
+        if self.has_producers:
+            limit_bytes = self.evictor.limit_bytes
+            self.has_producers = self.evictor.counted_bytes() > limit_bytes - limit_bytes // DRAIN_SHARE
         self.evictor.victims.trim()
         self.estimate.tick(now_ms)
         self._update_statistics(now_ms)

@@ -246,7 +246,7 @@ class ScriptEngine:
         if run.caller.is_master_link:
             return None
         if self.state.gates or flags & (WRITE | MAY_REPLICATE):
-            refusal = self.state_refusal(run, row)
+            refusal = self.state_refusal(run, row, argv)
             if refusal is not None:
                 return refusal
         if run.caller.gates & GATE_ACL:
@@ -269,7 +269,7 @@ class ScriptEngine:
         finally:
             session.is_unpropagated = False
 
-    def state_refusal(self, run: ScriptRun, row: Row) -> ErrorReply | None:
+    def state_refusal(self, run: ScriptRun, row: Row, argv: list[bytes]) -> ErrorReply | None:
         """Check a script's command against the server's state, in the same order as Redis."""
         gates = self.state.gates
         flags = row.flags
@@ -286,7 +286,7 @@ class ScriptEngine:
             if gates & GATE_MIN_REPLICAS:
                 return NO_REPLICAS
         if run.is_out_of_memory and not run.has_written and not run.flags & FLAG_ALLOW_OOM:
-            if flags & DENYOOM and not may_drain(self.state, flags):
+            if flags & DENYOOM and not may_drain(self.session(), row, argv, flags):
                 return memory_refusal(self.state)
             # As in Redis, a script that begins with a deletion may then write beyond maxmemory. Once such
             # scripts have filled the memory, each further one would be stopped halfway.

@@ -15,6 +15,7 @@ from mypy_extensions import mypyc_attr
 from redoubt.clients.keyspace_events import EVENT_STREAM
 from redoubt.command_table.declare import (
     DENYOOM,
+    ENQUEUES,
     FAST,
     READONLY,
     RO,
@@ -169,7 +170,7 @@ class Addition:
     "key [NOMKSTREAM] [KEEPREF | DELREF | ACKED] [IDMPAUTO pid | IDMP (pid iid)]"
     " [<MAXLEN | MINID> [= | ~] threshold [LIMIT count]] <* | id> (field value)...",
     group=STREAM,
-    flags=WRITE | DENYOOM | FAST,
+    flags=WRITE | DENYOOM | ENQUEUES | FAST,
     memory=Memory.STORES,
     since="5.0.0",
     tips=NONDETERMINISTIC,
