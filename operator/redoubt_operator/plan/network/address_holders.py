@@ -8,6 +8,7 @@ operator never deletes an address, because an idle client may remember it for an
 3. After `Network.propagation_s`, every node forwards to the member, and the servers advertise the address.
 4. The address becomes vacant when the member is terminating and no longer a master.
 5. The next member waits for that server to exit, because clients reuse their connections to an address.
+6. While a member is on a failed node, its address is vacant but reserved. A client may know no other address.
 
 An annotation on the Service records the holder. stable_addresses.py applies the result.
 """
@@ -21,6 +22,7 @@ from redoubt_operator.model import names
 from redoubt_operator.model.certificate import Certificate
 from redoubt_operator.model.observation import Certificates, Manifest, Unknown
 from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Shard
+from redoubt_operator.plan.network.routing import has_failed
 from redoubt_operator.resource.directives import STABLE_ADDRESSES
 from redoubt_operator.resource.spec import ClusterSpec
 
@@ -110,6 +112,8 @@ def _pairs(view: ClusterView, shard: Shard, found: Mapping[int, Address]) -> Ite
     free, draining = [], 0
     for _, address in sorted(found.items()):
         member = others.pop(address.holder.pod_uid, None)
+        if member is not None and _is_out_of_service(view, shard, member):
+            continue
         if member is not None and (member.is_staying or member.is_serving_master):
             yield address, member
         elif member is not None and (member.status is not None or view.must_wait_for(member)):
@@ -129,6 +133,12 @@ def _pairs(view: ClusterView, shard: Shard, found: Mapping[int, Address]) -> Ite
     unused = (_vacant(view, shard.index, number, None) for number in itertools.count() if number not in found)
     free += itertools.islice(unused, max(0, len(new) - len(free) - draining))
     yield from zip(free, new, strict=False)
+
+
+def _is_out_of_service(view: ClusterView, shard: Shard, member: Server) -> bool:
+    """Return whether a member has failed, and a redirection would lead to another member of its shard."""
+    is_replaced = shard.master is not None and member.node_id not in shard.owner_ids
+    return member.is_staying and is_replaced and has_failed(view, member)
 
 
 def _held_by(member: Server, address: Address, view: ClusterView, now_s: float) -> Address:

@@ -60,22 +60,23 @@ class Routing:
         ready = [one for one in selected if one.pod.is_ready and one.is_staying]
         if not ready:
             candidates = [one for one in selected if (host := self._view.host(one)) and not host.is_ready]
-        elif not is_for_reads and any(map(self._has_failed, ready)):
+        elif not is_for_reads and any(has_failed(self._view, one) for one in ready):
             candidates = ready
         else:
             return None
         return next(filter(self._is_serving, candidates), None)
 
-    def _has_failed(self, server: Server) -> bool:
-        """Return whether a peer confirms that a server is unreachable. The operator alone may be cut off."""
-        if server.state is not ServerState.UNREACHABLE:
-            return False
-        reports = (one.knows(server.node_id) for one in self._view.reachable_servers)
-        return any(one is not None and one.is_suspected for one in reports)
-
     def _is_serving(self, server: Server) -> bool:
         has_data = server.is_serving_master or server in self._view.shards[server.shard].healthy_replicas
         return has_data and server.is_staying and server.status is not None and server.status.cluster_ok
+
+
+def has_failed(view: ClusterView, server: Server) -> bool:
+    """Return whether a peer confirms that a server is unreachable. The operator alone may be cut off."""
+    if server.state is not ServerState.UNREACHABLE:
+        return False
+    reports = (one.knows(server.node_id) for one in view.reachable_servers)
+    return any(one is not None and one.is_suspected for one in reports)
 
 
 def _is_selected(server: Server, selector: Mapping[str, str]) -> bool:

@@ -125,3 +125,22 @@ def test_a_master_leaves_a_node_that_kubernetes_has_given_up(replicas: int) -> N
 def test_only_an_evicting_taint_gives_up_a_node(key: str, effect: str, is_given_up: bool) -> None:
     taint = {"key": f"node.kubernetes.io/{key}", "effect": effect}
     assert host_node({"metadata": {"name": "n"}, "spec": {"taints": [taint]}}).is_given_up is is_given_up
+
+
+@pytest.mark.parametrize("is_confirmed", [True, False])
+def test_the_stable_address_of_a_failed_member_redirects_until_the_member_returns(is_confirmed: bool) -> None:
+    world = Kubelets({"shards": 3, "network": {"stableAddresses": True}})
+    replica, service = world.hosts["demo-0-1"], "demo-node-0-1"
+
+    def route() -> tuple[set[str], int]:
+        return world.behind(service), world.objects["Service", service]["spec"]["ports"][0]["targetPort"]
+
+    own = ({"demo-0-1"}, names.PORT_CLIENT)
+    replica.is_silent, world.suspected = True, replica.server.node_id if is_confirmed else ""
+    for _ in range(3):
+        world.step()
+        world.reconcile()
+    assert route() == (({"demo-0-0"}, names.PORT_REDIRECT) if is_confirmed else own)
+    replica.is_silent, world.suspected = False, ""
+    world.converge()
+    assert route() == own
