@@ -15,6 +15,7 @@ REPLICATED = {
     "resources": {"requests": {"cpu": "10m", "memory": "64Mi"}, "limits": {"memory": "256Mi"}},
 }
 SURGE = {"update": {"surge": True}}
+PROBLEMS = (("Stalled", "True"), ("Archived", "False"))
 
 
 def with_limit(memory: str) -> dict[str, Any]:
@@ -50,13 +51,13 @@ def fill(deployment: Deployment, mebibytes: int) -> int:
 
 
 def problems(deployment: Deployment) -> str:
-    """Return the blockers, the warnings and the message of Stalled, if they describe the current spec."""
+    """Return the blockers, the warnings and the messages of PROBLEMS, if they describe the current spec."""
     resource = deployment.resource()
     status = resource["status"]
     if status["observedGeneration"] != resource["metadata"]["generation"]:
         return ""
-    stalled = [one for one in status["conditions"] if (one["type"], one["status"]) == ("Stalled", "True")]
-    found = [*status.get("blockers", ()), *status.get("warnings", ()), *stalled]
+    conditions = [one for one in status["conditions"] if (one["type"], one["status"]) in PROBLEMS]
+    found = [*status.get("blockers", ()), *status.get("warnings", ()), *conditions]
     return json.dumps(found) if found else ""
 
 

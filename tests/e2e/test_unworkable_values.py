@@ -5,9 +5,10 @@ import pytest
 from devcluster.deployment import TIMEOUT_S, Deployment
 from tests.e2e.conftest import pod_uids
 from tests.e2e.reverting import REPLICATED, SURGE, claims, master, settle, under_quota, wait_for_problem
-from tests.e2e.unworkable_values import NAMED_TOGETHER, PATHS, with_mistake
+from tests.e2e.unworkable_values import NAMED_TOGETHER, PARTLY_WORKING, PATHS, with_mistake
 
 GOOD = REPLICATED | SURGE
+S3_KEYS = {"AWS_ACCESS_KEY_ID": "test", "AWS_SECRET_ACCESS_KEY": "test"}
 QUICK = "storage.className"
 
 
@@ -18,7 +19,7 @@ def test_every_field_of_the_schema_is_decided():
 @pytest.fixture(scope="module")
 def running(platform):
     with under_quota(platform, {"requests.storage": "10Gi"}) as deployment:
-        deployment.write_secret("chaos", password="a password for the tests")
+        deployment.write_secret("chaos", password="a password for the tests", **S3_KEYS)
         settle(deployment, GOOD)
         yield deployment
 
@@ -37,10 +38,14 @@ def test_a_new_and_a_running_cluster_survive_the_value_and_its_revert(running, p
             one.apply(**with_mistake(GOOD, path))
         for one in (running, new):
             wait_for_problem(one, f"spec.{next(filter(path.startswith, NAMED_TOGETHER), path)}")
-        assert members <= pod_uids(running) and running.condition("ReplicationHealthy") == "True"
+        if path.startswith(PARTLY_WORKING):
+            assert master(running).info("replication")["connected_slaves"] > 0
+        else:
+            assert members <= pod_uids(running) and running.condition("ReplicationHealthy") == "True"
         for one in (running, new):
             settle(one, GOOD)
         running.wait_until(lambda: not claims(running) + claims(new), TIMEOUT_S, "no claim is left")
-        assert (pod_uids(running), master(running).get(path)) == (members, b"kept")
+        assert pod_uids(running) == members or path.startswith(PARTLY_WORKING)
+        assert master(running).getset(path, "writable") == b"kept"
     finally:
         new.delete()

@@ -14,6 +14,17 @@ from redoubt_operator.resource.codegen.resource_schema import OPEN
 MALFORMED = {"not valid!": "1"}
 NO_NODE = {"nodeSelectorTerms": [{"matchExpressions": [{"key": "missing", "operator": "Exists"}]}]}
 CONTAINERS = [{"name": "agent", "image": "missing"}]
+CLOSED = "127.0.0.1:1"
+# With an endpoint and a Secret, an archive Pod contacts neither a cloud nor its metadata service.
+STORE = {"endpoint": f"https://{CLOSED}", "credentialsSecretName": "chaos"}
+S3_ARCHIVE = {"archive": {"store": {"s3": STORE | {"bucket": "chaos"}}}}
+TLS = {"mode": "Allowed"}
+SITES = {
+    "self": "here",
+    "primary": "here",
+    "passwordSecretName": "chaos",
+    "members": [{"name": name, "addresses": [CLOSED]} for name in ("other", "here")],
+}
 UNWORKABLE: dict[str, Any] = {
     "image": "redoubt-server:missing",
     "hibernate": True,
@@ -25,7 +36,6 @@ UNWORKABLE: dict[str, Any] = {
     "auth.secretName": "missing",
     "auth.secretKey": "missing",
     "tls.certificateSecretName": "missing",
-    "tls.issuerRef.name": "missing",
     "users.passwordSecretName": "missing",
     "users.acl": ["+missing"],
     "expose.annotations": MALFORMED,
@@ -37,45 +47,77 @@ UNWORKABLE: dict[str, Any] = {
     "maintenanceWindow.timeZone": "missing",
     "hibernationSchedule.*": "0 0 missing * *",
     "autoscaling.memory.min": "1Ti",
-    "podTemplate.sidecars": CONTAINERS,
-    "podTemplate.initContainers": CONTAINERS,
-    "podTemplate.volumes": [{"name": "extra", "persistentVolumeClaim": {"claimName": "missing"}}],
-    "podTemplate.volumeMounts": [{"name": "missing", "mountPath": "/extra"}],
-    "podTemplate.env": [{"name": "A", "valueFrom": {"secretKeyRef": {"name": "missing", "key": "a"}}}],
-    "podTemplate.*ecurityContext": {"runAsUser": -1},
-    "podTemplate.labels": MALFORMED,
-    "podTemplate.annotations": MALFORMED,
-    "podTemplate.nodeSelector": {"missing": "1"},
-    "podTemplate.tolerations": [{"operator": "missing"}],
-    "podTemplate.affinity": {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": NO_NODE}},
-    "podTemplate.topologySpreadConstraints": [{"topologyKey": "missing"}],
-    "podTemplate.*Name": "missing",
+    "*odTemplate.sidecars": CONTAINERS,
+    "*odTemplate.initContainers": CONTAINERS,
+    "*odTemplate.volumes": [{"name": "extra", "persistentVolumeClaim": {"claimName": "missing"}}],
+    "*odTemplate.volumeMounts": [{"name": "missing", "mountPath": "/extra"}],
+    "*odTemplate.env": [{"name": "A", "valueFrom": {"secretKeyRef": {"name": "missing", "key": "a"}}}],
+    "*odTemplate.*ecurityContext": {"runAsUser": -1},
+    "*odTemplate.labels": MALFORMED,
+    "*odTemplate.annotations": MALFORMED,
+    "*odTemplate.nodeSelector": {"missing": "1"},
+    "*odTemplate.tolerations": [{"operator": "missing"}],
+    "*odTemplate.affinity": {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": NO_NODE}},
+    "*odTemplate.topologySpreadConstraints": [{"topologyKey": "missing"}],
+    "*odTemplate.*Name": "missing",
     "objectMetadata.*": MALFORMED,
     "network.ipFamilyPolicy": "RequireDualStack",
     "network.ipFamilies": ["IPv6"],
     "network.appProtocol": "not valid!",
+    "replicasPerShard": 5,
+    "placement.antiAffinity": "Required",
+    "placement.spread.*": "Required",
+    "tls.issuerRef.*": "missing",
+    "expose.type": "Gateway",
+    "expose.nodeAddress": "ExternalIP",
+    "archive.*Name": "missing",
+    "archive.*.endpoint": f"http://{CLOSED}",
+    "sites.*SecretName": "missing",
+    "sites.members.addresses": [CLOSED],
+    "sites.primary": "other",
 }
+# The rest of the wrong commit: the feature that a field belongs to. The first matching pattern counts.
+CONTEXTS: dict[str, dict[str, Any]] = {
+    "*.persistentVolumeClaims.*": {"storage": {"size": "64Mi"}},
+    "placement.zoneKey": {"placement": {"spread": {"zones": "Required"}}},
+    "placement.*": {"replicasPerShard": 5},
+    "replicasPerShard": {"placement": {"antiAffinity": "Required"}},
+    "expose.type": {"expose": {"gateway": {"name": "missing", "domain": "chaos.invalid"}}, "tls": TLS},
+    "expose.nodeAddress": {"expose": {"type": "NodePort"}},
+    "sites.members.*": {"sites": SITES | {"primary": "other"}, "tls": TLS},
+    "sites.*": {"sites": SITES, "tls": TLS},
+    "archive.store.gcs.*": {"archive": {"store": {"gcs": STORE | {"bucket": "chaos"}}}},
+    "archive.store.azure.*": {"archive": {"store": {"azure": STORE | {"container": "chaos"}}}},
+    "archive.*": S3_ARCHIVE,
+    "jobPodTemplate.*": S3_ARCHIVE,
+}
+# A part of these commits works, and may replace members.
+PARTLY_WORKING = ("placement.antiAffinity", "placement.spread", "replicasPerShard", "sites", "expose.type")
 # The status names these objects as a whole, because their fields only fail together.
-NAMED_TOGETHER = ("hibernationSchedule", "autoscaling.memory", "tls.issuerRef")
+NAMED_TOGETHER = ("hibernationSchedule", "autoscaling.memory", "tls.issuerRef", "sites.members")
 WITHOUT_CASE = {
     "Every accepted value works": (
         "standalone durability.* failover.* maxReplicaLag memory.evictionPolicy storage.reclaim "
         "storage.autoReplace persistence.* auth.enabled auth.keepPreviousFor auth.rotateEvery "
         "auth.defaultUser tls.mode tls.clientAuthentication users.name users.limits.* userPolicy.* update.* "
-        "placement.spread.masters podTemplate.terminationGracePeriodSeconds "
+        "placement.spread.masters *odTemplate.terminationGracePeriodSeconds "
         "network.stableAddresses network.clusterDomain network.zoneLocalReads monitor.* autoscaling.mode "
-        "autoscaling.*PerSecond autoscaling.target* autoscaling.scaleDownDelay network.serviceSyncSeconds"
+        "autoscaling.*PerSecond autoscaling.target* autoscaling.scaleDownDelay network.serviceSyncSeconds "
+        "archive.*Interval archive.every archive.anew archive.keep archive.retention archive.prune* "
+        "sites.members.name sites.compression sites.redirectClients"
     ),
     "A value fails only with certain data, which a new cluster lacks": (
         "topology shards memory.percentOfLimit autoscaling.memory.max autoscaling.shards.*"
     ),
-    "A value fails only with certain nodes, registries, issuers or gateways": (
-        "replicasPerShard placement.antiAffinity placement.spread.nodes placement.spread.zones "
-        "podTemplate.imagePull* podTemplate.user tls.issuerRef.kind tls.issuerRef.group tls.commonName "
-        "tls.keyType expose.type expose.nodeAddress expose.hostPort expose.gateway.*"
+    "Only a registry, an issuer, a gateway or an admission policy can reject a value": (
+        "*odTemplate.imagePull* *odTemplate.user tls.commonName tls.keyType expose.hostPort expose.gateway.*"
     ),
-    "A value reaches only a job Pod or another site": "jobPodTemplate.* archive.* sites.*",
-    "The field is immutable": "bootstrap.*",
+    "Only an object store can reject a value, which then fails like a wrong S3 endpoint": (
+        "archive.*.bucket archive.*.container archive.*.prefix archive.*.region archive.*.virtualHosted "
+        "archive.*.arn archive.*.tokenEndpoint archive.*.storageAccount archive.store.[ga]*.endpoint"
+    ),
+    "The field is another name for one that has a case": "*.authoritiesSecretName",
+    "The field is immutable": "bootstrap.* sites.self",
 }
 
 
@@ -96,11 +138,12 @@ def with_mistake(spec: dict[str, Any], path: str) -> dict[str, Any]:
     """Return the spec with the unworkable value. Other fields refer to the Secret `chaos`."""
     values = [value for pattern, value in UNWORKABLE.items() if fnmatch(path, pattern)]
     assert values, f"add spec.{path} to UNWORKABLE or WITHOUT_CASE"
-    if "persistentVolumeClaims" in path:
-        spec = spec | {"storage": {"size": "64Mi"}}
-    if path == "placement.zoneKey":
-        spec = spec | {"placement": {"spread": {"zones": "Required"}}}
-    return TextField(tuple(path.split(".")), ()).set_in(spec, values[0])
+    context = next((one for pattern, one in CONTEXTS.items() if fnmatch(path, pattern)), {})
+    changed = TextField(tuple(path.split(".")), ()).set_in(spec | context, values[0])
+    # `set_in` keeps an archive Pod from being scheduled, which only a Pod with a cloud identity needs here.
+    if path.startswith("archive") and not path.endswith("serviceAccountName"):
+        changed.pop("jobPodTemplate", None)
+    return changed
 
 
 PATHS = list(filter(needs_case, spec_paths()))

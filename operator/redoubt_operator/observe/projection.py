@@ -180,6 +180,9 @@ def job_pod(manifest: Manifest) -> JobPod:
     problem = str(waiting.get("message") or _sidecar_problem(status, BACKUP_CONTAINER))
     if scheduled.get("status") == "False":
         problem = str(scheduled.get("message") or scheduled.get("reason"))
+    scheduler = (manifest.get("spec") or {}).get("schedulerName")
+    if not scheduled and scheduler not in (None, "default-scheduler"):
+        problem = f'The Pod waits for the scheduler "{scheduler}".'
     exit_code: int | None = None
     if ended is not None:
         exit_code, problem = int(ended["exitCode"]), str(ended.get("reason") or "")

@@ -31,6 +31,7 @@ from redoubt_operator.plan.core.jobs import (
     read_job_status,
     with_last_refusal,
 )
+from redoubt_operator.plan.core.messages import sentences
 from redoubt_operator.plan.core.origin import first_installation
 from redoubt_operator.plan.core.view import ClusterView
 from redoubt_operator.plan.manifests.job_pods import archive_pod
@@ -227,6 +228,7 @@ def archive_conditions(spec: ClusterSpec, view: ClusterView, draft: Draft) -> tu
     if spec.archive is None or row is None:
         return ()
     message = f"{row['message']} Warning: {row['warning']}" if row.get("warning") else row["message"]
+    message = sentences(message, draft.archive_hint) if draft.archive_hint else message
     return (Archived.relay(str(row["reason"] == ARCHIVING), row["reason"], message),)
 
 

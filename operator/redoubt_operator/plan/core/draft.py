@@ -77,6 +77,7 @@ class Draft:
     hibernation_reason: str = ""  # Why the cluster should hibernate now.
     hibernation_end: str = ""  # A phrase that starts with "until".
     archive: Mapping[str, Any] | None = None  # The archive's status fields. None: unchanged.
+    archive_hint: str = ""  # The spec fields that can explain a failure of the archive Pod.
     autoscaling: Mapping[str, Any] | None = None  # status.autoscaling. None: unchanged.
     requeue_after_s: float | None = None
 

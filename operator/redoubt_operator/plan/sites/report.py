@@ -55,7 +55,7 @@ _BLOCKERS: Final = {
     "Unreachable": Blocker(
         BlockerReason.SITE_UNREACHABLE,
         "",
-        "Check the other site, its addresses in spec.sites.members, and the CA.",
+        "Check the other site, its addresses in spec.sites.members, the CA, and spec.sites.primary.",
     ),
     "Refused": Blocker(
         BlockerReason.SITE_REFUSED,

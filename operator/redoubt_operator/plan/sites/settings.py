@@ -118,17 +118,24 @@ def _credentials(spec: ClusterSpec, sites: Sites, view: ClusterView, draft: Draf
         hint = "Choose another name in spec.sites.caSecretName, and leave that Secret unchanged."
         draft.block(Blocker(BlockerReason.SITE_SECRET_UNUSABLE, evidence, hint))
         return None
-    for name, problem, key in (
+    for field, name, problem, key in (
         (
+            "passwordSecretName",
             sites.password_secret_name,
             secrets.password_problem,
             "the same password at every site, as password",
         ),
-        (sites.ca_secret_name, secrets.ca_problem, "the CA certificates of the other sites, as ca.crt"),
+        (
+            "caSecretName",
+            sites.ca_secret_name,
+            secrets.ca_problem,
+            "the CA certificates of the other sites, as ca.crt",
+        ),
     ):
         if problem:
             evidence = f"Secret {name} {problem}. Running members keep their credentials for the other sites."
-            draft.block(Blocker(BlockerReason.SITE_SECRET_UNUSABLE, evidence, f"Store {key}."))
+            hint = f"Store {key}, or correct spec.sites.{field}."
+            draft.block(Blocker(BlockerReason.SITE_SECRET_UNUSABLE, evidence, hint))
             return None
     if secrets.ca_bundle or spec.tls.mode is TlsMode.OFF:
         return _Credentials(secrets.password_digest, secrets.ca_bundle)
