@@ -23,7 +23,10 @@ def write_certificates(directory: Path) -> dict[str, str]:
 @cache
 def client_context() -> ssl.SSLContext:
     """Return the context of a client that trusts the CA."""
-    return ssl.create_default_context(cadata=_secret()["tls-ca-cert-file"].decode())
+    context = ssl.create_default_context(cadata=_secret()["tls-ca-cert-file"].decode())
+    # Each server's OpenSSL and openssl.cnf would otherwise choose a group, and their costs differ sixfold.
+    context.set_ecdh_curve("prime256v1")
+    return context
 
 
 @cache

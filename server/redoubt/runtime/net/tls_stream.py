@@ -103,7 +103,7 @@ class TlsStream(Stream):
         self.handshake_input += data
         if not self.is_waiting:
             self.is_waiting = True
-            self.transport.pause_reading()
+            self.transport.pause_reading_briefly()
             self.network.handshakes.add(self.resume_handshake, self.has_begun)
 
     def resume_handshake(self) -> None:

@@ -116,6 +116,10 @@ class Transport(Watched):
         self.is_reading = False
         self._follow()
 
+    def pause_reading_briefly(self) -> None:
+        """Like `pause_reading`, but without a system call unless more input arrives during the pause."""
+        self.is_reading = False
+
     def resume_reading(self) -> None:
         self.is_reading = not self.is_closing()
         self._follow()
@@ -191,6 +195,7 @@ class Transport(Watched):
     def _read(self) -> None:
         for _ in range(CALLS_MAX):
             if not self.is_reading:
+                self._follow()
                 return
             try:
                 data = _receive(self.descriptor)

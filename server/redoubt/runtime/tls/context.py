@@ -39,6 +39,8 @@ PROTOCOLS: Final = {
     "tlsv1.3": (ssl.TLSVersion.TLSv1_3, ssl.OP_NO_TLSv1_3),
 }
 DEFAULT_PROTOCOLS: Final = "TLSv1.2 TLSv1.3"
+# OpenSSL's default is two. A ticket can resume any number of connections, and each ticket copies the session.
+SESSION_TICKETS: Final = 1
 # OpenSSL finds a CA in a directory by this file name: the hash of its subject, and a number.
 _HASHED: Final = re.compile(r"[0-9a-f]{8}\.\d+")
 
@@ -86,6 +88,7 @@ def server_context(config: Config, verification: str) -> tuple[ssl.SSLContext, l
             raise TlsError(
                 f"tls-dh-params-file '{config.tls_dh_params_file}': {error_reason(error)}"
             ) from None
+    context.num_tickets = SESSION_TICKETS
     try:
         if config.tls_session_caching:
             openssl.set_session_cache(
@@ -93,6 +96,7 @@ def server_context(config: Config, verification: str) -> tuple[ssl.SSLContext, l
             )
         else:
             openssl.forget_sessions(context)
+        openssl.build_chain(context)
     except (AttributeError, OSError) as missing:
         found.append(f"the tls-session-* directives have no effect with this OpenSSL build: {missing}")
     return context, found

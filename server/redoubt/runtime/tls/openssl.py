@@ -3,7 +3,8 @@
 The directives for TLS 1.3 cipher suites and the session cache need these settings. The functions come from
 the library that `ssl` itself has loaded. The SSL_CTX pointer is the first field of the Python object.
 
-Sources: SSL_CTX_set_ciphersuites(3), SSL_CTX_set_session_cache_mode(3), SSL_CTX_set_timeout(3).
+Sources: SSL_CTX_set_ciphersuites(3), SSL_CTX_set_session_cache_mode(3), SSL_CTX_set_timeout(3),
+SSL_CTX_build_cert_chain(3).
 """
 
 from __future__ import annotations
@@ -13,11 +14,14 @@ import ctypes
 import ssl
 from typing import Any, Final
 
-# From openssl/ssl.h: SSL_CTX_ctrl commands and session cache modes.
+# From openssl/ssl.h: SSL_CTX_ctrl commands, session cache modes and flags for building a chain.
 SET_CACHE_SIZE: Final = 42
 SET_CACHE_MODE: Final = 44
+BUILD_CHAIN: Final = 105
+GET_CHAIN: Final = 115
 CACHE_OFF: Final = 0
 CACHE_OF_SERVER: Final = 2
+CHAIN_MAY_BE_INCOMPLETE: Final = 0x8
 
 
 def _library() -> Any:
@@ -52,7 +56,19 @@ def forget_sessions(context: ssl.SSLContext) -> None:
     context.num_tickets = 0
 
 
-def _control(context: ssl.SSLContext, command: int, value: int) -> None:
+def build_chain(context: ssl.SSLContext) -> None:
+    """Complete a lone certificate with its issuers among the loaded CAs. A chain in the file stays as it is.
+
+    OpenSSL otherwise builds and verifies the same chain in every handshake. It still does if this call fails.
+    """
+    chain = ctypes.c_void_p()
+    _control(context, GET_CHAIN, 0, ctypes.addressof(chain))
+    if not chain.value:
+        _control(context, BUILD_CHAIN, CHAIN_MAY_BE_INCOMPLETE)
+        _library().ERR_clear_error()
+
+
+def _control(context: ssl.SSLContext, command: int, value: int, address: int = 0) -> None:
     function = _library().SSL_CTX_ctrl
     function.argtypes = [ctypes.c_void_p, ctypes.c_int, ctypes.c_long, ctypes.c_void_p]
-    function(_pointer(context), command, value, None)
+    function(_pointer(context), command, value, address)
