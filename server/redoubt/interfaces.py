@@ -67,7 +67,7 @@ class Link:
         # The stream has ended or a Close effect is pending. Nothing more is read or written.
         self.is_closed = False
         # Bytes in the runtime's buffer plus unsent bytes in the kernel's (SIOCOUTQNSD). Sampled after each
-        # partial write, after each write to a replica, and at every tick.
+        # partial write and at every tick. For a replica, see also `Stream.sample_if_needed`.
         self.unsent_bytes = 0
         # The latest of those samples at which the peer had received more output.
         self.sent_ms = 0

@@ -93,7 +93,7 @@ from redoubt.shutdown import ABORTED, Shutdown
 from redoubt.sites import commands as site_commands  # noqa: F401
 from redoubt.sites import report as site_report  # noqa: F401
 from redoubt.sites.loader import start_sites
-from redoubt.state.scheduler import Backlog
+from redoubt.state.scheduler import Backlog, sooner
 from redoubt.state.server import ServerState, Session
 from redoubt.statistics.latency import LatencyMonitor
 from redoubt.statistics.slowlog import SlowLog
@@ -476,8 +476,3 @@ class Node(LifecycleHook):
     def exit_now(self, code: int) -> None:
         """Exit after this iteration without saving."""
         self.state.effects.append(Exit(code))
-
-
-def sooner(wanted_ms: int, asked_ms: int) -> int:
-    """Return the earlier of two times. An `asked_ms` of 0 is ignored."""
-    return asked_ms if 0 < asked_ms < wanted_ms else wanted_ms

@@ -52,6 +52,7 @@ from redoubt.interfaces import Link
 from redoubt.resp.replies import NO_REPLY, Reply
 from redoubt.state import wait_reasons
 from redoubt.state.clients import Transaction
+from redoubt.state.scheduler import sooner
 from redoubt.state.server import ClusterRouter, ServerState, Session
 
 BUS_PORT_OFFSET: Final = 10_000
@@ -338,16 +339,9 @@ class Cluster(ClusterRouter):
         return min(self.gossip.next_ping_ms(probe_ms, now_ms), now_ms + timeout_ms // STALL_DIVISOR // 4)
 
     def next_tick_ms(self) -> int:
-        earliest_ms = 0
-        for due_ms in (
-            self.migrations.next_tick_ms(self.state.now_ms),
-            self.election.next_tick_ms(),
-            self.synchronous.next_tick_ms(),
-            self.manual_failover.next_tick_ms(self.state.now_ms),
-        ):
-            if due_ms > 0 and (due_ms < earliest_ms or not earliest_ms):
-                earliest_ms = due_ms
-        return earliest_ms
+        due_ms = sooner(self.migrations.next_tick_ms(self.state.now_ms), self.election.next_tick_ms())
+        due_ms = sooner(due_ms, self.synchronous.next_tick_ms())
+        return sooner(due_ms, self.manual_failover.next_tick_ms(self.state.now_ms))
 
     def _restart_ping_timers(self, now_ms: int) -> None:
         """Restart the PING timeouts after a stall of this process, so that peers have time to answer."""

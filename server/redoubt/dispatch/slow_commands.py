@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from redoubt.statistics.latency import LatencyMonitor
     from redoubt.statistics.slowlog import SlowLog
 
-NEVER_US: Final = 1 << 62
+NEVER_US: Final = 1 << 60
 # Below this threshold, 61 fast commands together could look slow, so every command is timed.
 SAMPLED_THRESHOLD_US_MIN: Final = 1000
 

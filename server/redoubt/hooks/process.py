@@ -81,6 +81,9 @@ class ProcessHook:
         """Return the kernel's memory for a link that counts toward the hard limit, beyond `unsent_bytes`."""
         return 0
 
+    def sample_output(self, link: Link) -> None:
+        """Bring `link.unsent_bytes` up to date."""
+
     def tcp_counters(self, link: Link) -> tuple[int, int, int]:
         """Return a link's totals of segments sent, segments lost and bytes delivered."""
         return (0, 0, 0)

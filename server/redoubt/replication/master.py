@@ -256,7 +256,9 @@ class Master:
         return sum(1 for peer in self.peers if peer.is_counted() and peer.unsent_bytes() == 0)
 
     def unsent_bytes(self) -> int:
-        """Sum the unsent output of the online replicas."""
+        """Sum the unsent output of the online replicas. A shutdown relies on a current result."""
+        for peer in self.peers:
+            self.state.process.sample_output(peer.session)
         return sum(peer.unsent_bytes() for peer in self.peers if peer.state == ONLINE)
 
     def wait(self, ctx: Session, count: int, deadline_ms: int, offset: int) -> None:

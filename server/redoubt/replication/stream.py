@@ -49,6 +49,7 @@ if TYPE_CHECKING:
 NO_REPLID: Final = "0" * 40
 MULTI: Final = [b"MULTI"]
 EXEC: Final = encode_command([b"EXEC"])
+_take_joined: Final = take_joined  # Bound once, to avoid a global lookup per call.
 
 
 class ReplicationStream:
@@ -209,7 +210,7 @@ class ReplicationStream:
     def take_pending(self) -> bytes:
         """Remove the pending bytes, and return them as one chunk."""
         self._pending_bytes = 0
-        return take_joined(self.pending)
+        return _take_joined(self.pending)
 
     def set_data_epoch(self, epoch: int) -> None:
         """Set the config epoch of later writes, and announce it to the replicas."""

@@ -16,6 +16,7 @@ from redoubt.hooks.process import ProcessHook
 from redoubt.interfaces import Link
 from redoubt.runtime.busy.blocking_request import send_blocking_request
 from redoubt.runtime.files import disk
+from redoubt.runtime.monotonic import clock_us
 from redoubt.runtime.net import retransmissions
 from redoubt.runtime.net.stream import Stream
 from redoubt.runtime.system.free_pages import FreePages
@@ -30,6 +31,7 @@ if TYPE_CHECKING:
 PAGE_BYTES: Final = resource.getpagesize()
 # Resolved at import, before the server changes to `dir`.
 _EXECUTABLE: Final = os.path.abspath(sys.argv[0])
+_clock_us: Final = clock_us  # Bound once, because each write to the AOF makes two calls.
 
 
 class RunningProcess(ProcessHook):
@@ -86,6 +88,10 @@ class RunningProcess(ProcessHook):
     def socket_bytes(self, link: Link) -> int:
         return link.handle.charged_bytes() if isinstance(link.handle, Stream) else 0
 
+    def sample_output(self, link: Link) -> None:
+        if isinstance(link.handle, Stream):
+            link.handle.sample()
+
     def tcp_counters(self, link: Link) -> tuple[int, int, int]:
         stream = link.handle
         if isinstance(stream, Stream) and stream.descriptor >= 0:
@@ -140,7 +146,7 @@ class RunningProcess(ProcessHook):
         return outcome
 
     def monotonic_ms(self) -> int:
-        return time.monotonic_ns() // 1_000_000
+        return _clock_us() // 1000
 
     def sleep(self, duration_us: int) -> None:
         time.sleep(duration_us / 1_000_000)

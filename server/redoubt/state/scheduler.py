@@ -53,6 +53,10 @@ class BackgroundJob:
         self.is_awake = False
         self.used_us = 0
 
+    def percent(self) -> int:
+        """Return the job's share of the time. Reading `Enum.value` costs more than an idle job."""
+        return 0 if self.backlog is Backlog.NONE else self.backlog.value
+
 
 class Scheduler:
     """The background jobs of one server."""
@@ -80,12 +84,12 @@ class Scheduler:
     def run(self, now_ms: int, clock_us: Callable[[], int]) -> None:
         """Run one round."""
         others_us = clock_us() - self._ended_us
-        total_percent = sum([job.backlog.value for job in self.jobs if job.is_awake])
+        total_percent = sum([job.percent() for job in self.jobs if job.is_awake])
         others_us = min(others_us, ROUND_US_MAX * 100 // max(total_percent, 1))
         self.due_ms = 0
         for job in self.jobs:
             if job.is_awake:
-                self._run_job(job, TimeSlice(clock_us), others_us * job.backlog.value // 100)
+                self._run_job(job, TimeSlice(clock_us), others_us * job.percent() // 100)
         self._ended_us = clock_us()
         has_clients = self._statistics.commands_processed != self._commands
         self._commands = self._statistics.commands_processed
@@ -111,3 +115,8 @@ class Scheduler:
         job.used_us += used_us
         if job.backlog is not Backlog.NONE:
             job.is_awake = True
+
+
+def sooner(first_ms: int, second_ms: int) -> int:
+    """Return the earlier of two times at which a tick is due. 0 means that no tick is due."""
+    return second_ms if second_ms > 0 and (second_ms < first_ms or first_ms <= 0) else first_ms

@@ -90,3 +90,19 @@ def test_a_client_that_leaves_while_it_waits_is_forgotten(process: Process) -> N
         )
     )
     assert not process.runtime.network.handshakes.waiting
+
+
+def test_a_client_that_ends_its_input_behind_a_waiting_step_gets_its_reply(process: Process) -> None:
+    clients = [Newcomer(process.port) for _ in range(4)]
+    for client in clients:
+        client.step()
+    process.until_readable(*(client.socket for client in clients))
+    for client in clients:
+        client.read()
+        client.step()
+        client.socket.shutdown(socket.SHUT_WR)
+    process.turn_until(lambda: not process.runtime.network.streams)
+    for client in clients:
+        with client.socket, client.socket.makefile("rb") as output:
+            client.arrived.write(output.read())
+        assert client.tls.read(100) == b"+PONG\r\n"

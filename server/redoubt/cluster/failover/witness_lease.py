@@ -20,7 +20,7 @@ from redoubt.cluster.model.topology import Topology
 from redoubt.cluster.model.witnesses import Witnesses
 from redoubt.cluster.wire.messages import Message
 
-FOREVER_MS: Final = 1 << 62
+FOREVER_MS: Final = 1 << 60  # Each command compares with this. From 1 << 62, compiled code needs an object.
 # These two are not directives, because both sides must agree on them, also across versions. The lease is long
 # enough for the operator to release a master from lost witnesses. The difference allows for clock drift.
 LEASE_MS: Final = 4_500

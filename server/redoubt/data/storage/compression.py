@@ -23,7 +23,7 @@ NONE: Final = "no"
 LZ4: Final = "lz4"
 ZSTD: Final = "zstd"
 # Exceeds every string length, which disables compression.
-NEVER_BYTES: Final = 1 << 62
+NEVER_BYTES: Final = 1 << 60
 # Reading any part decompresses the whole value, which takes up to 1 ms at this size.
 LENGTH_MAX: Final = 1 << 20
 # For random data, 50 +/- 3 bytes of a 64-byte sample are absent from another sample. For text the count is 0

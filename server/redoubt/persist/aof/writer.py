@@ -49,6 +49,9 @@ class AofWriter:
         self.log = rewriter.log
         self.current: ManifestEntry | None = None
         self.current_bytes = 0
+        # The file of the latest write and its path, which each write would otherwise build and hash again.
+        self._path_entry: ManifestEntry | None = None
+        self._path = ""
         self._closed_at = 0  # the size of the previous incremental file
         self.pending: list[bytes] = []
         self.pending_bytes = 0
@@ -129,8 +132,9 @@ class AofWriter:
     def append_file(self, chunks: list[bytes], is_synced: bool) -> None:
         assert self.current is not None
         job = Append(self, self.current, self.current_bytes, chunks, self._pending_offset, is_synced)
-        path = self.files.path_of(self.current)
-        self.state.effects.append(AppendFile(job, path, self.current_bytes, chunks, is_synced))
+        if self._path_entry is not self.current:
+            self._path_entry, self._path = self.current, self.files.path_of(self.current)
+        self.state.effects.append(AppendFile(job, self._path, self.current_bytes, chunks, is_synced))
 
     def appended(self, job: Append, error: str, now_ms: int) -> None:
         """Handle the outcome of a write. Failed chunks return to the front of the buffer."""

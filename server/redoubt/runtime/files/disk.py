@@ -21,6 +21,7 @@ READ_BYTES: Final = 1024 * 1024
 UNSYNCED_BYTES_MAX: Final = 4 * 1024 * 1024
 # Up to this size, an append is one system call. Joining more would copy a whole large transaction.
 JOINED_BYTES_MAX: Final = 1024 * 1024
+_write: Final = os.write  # Bound once, because each event-loop iteration writes the AOF.
 
 
 def temporary_path(path: str) -> str:
@@ -103,13 +104,14 @@ def unlink_lazily(path: str) -> Callable[[], None]:
 def write_all(descriptor: int, chunks: list[bytes]) -> int:
     """Write chunks with few system calls, and return their size. Each call costs a thread the GIL."""
     first = size_bytes = total_bytes = 0
-    for index, chunk in enumerate(chunks, 1):
+    for index in range(1, len(chunks) + 1):
+        chunk = chunks[index - 1]
         size_bytes += len(chunk)
         if index == len(chunks) or size_bytes + len(chunks[index]) > JOINED_BYTES_MAX:
             data = chunk if index == first + 1 else b"".join(chunks[first:index])
             written = 0
             while written < size_bytes:
-                written += os.write(descriptor, memoryview(data)[written:] if written else data)
+                written += _write(descriptor, memoryview(data)[written:] if written else data)
             first, size_bytes, total_bytes = index, 0, total_bytes + size_bytes
     return total_bytes
 

@@ -43,6 +43,8 @@ DELAYS_MAX: Final = 2
 ITERATION_INPUT_BYTES_MAX: Final = 1024 * 1024
 # Short pieces up to this total are joined for the duration of one system call.
 JOINED_BYTES_MAX: Final = 512 * 1024
+# While a replica keeps up, this much output may pass before its send queue is sampled ahead of the tick.
+UNSAMPLED_BYTES_MAX: Final = 64 * 1024
 # Bound once, because each batch of replies makes one call.
 _write: Final[Callable[[int, bytes], int]] = send
 _send_pieces: Final = send_pieces
@@ -322,7 +324,7 @@ class Stream(Receiver):
         if taken < size:
             self.note_backlog(link)
         elif link.lane == LANE_REPLICA:
-            self.sample()  # min-replicas-to-write needs the result in this iteration
+            self.sample_if_needed(link)
 
     def send_now(self, data: bytes) -> int:
         """Write to the socket. Return how many bytes it accepted, or -1 if the peer is gone."""
@@ -369,6 +371,16 @@ class Stream(Receiver):
             self.is_write_failed = True
         else:
             self.abort()
+
+    def sample_if_needed(self, link: Link) -> None:
+        """Sample a replication link after a complete write, unless the system call can wait for the tick."""
+        if (
+            self.reactor.config.min_replicas_to_write  # The replies of this iteration wait for the result.
+            or link.unsent_bytes
+            or not self.is_sampled
+            or link.net_output_bytes - self.sent_bytes > UNSAMPLED_BYTES_MAX
+        ):
+            self.sample()
 
     def sample(self) -> None:
         """Update `link.unsent_bytes` from the buffered output and the socket's send queue."""

@@ -52,6 +52,7 @@ ENCRYPT_BYTES_MAX: Final = 64 * 1024
 ITERATION_OUTPUT_BYTES_MAX: Final = 4 * 1024 * 1024
 # Listeners whose connections may authenticate by certificate, and whose handshakes are rate-limited.
 FOR_CLIENTS: Final = (LISTEN_CLIENT, LISTEN_SENTINEL, LISTEN_EXTERNAL, LISTEN_REDIRECT)
+_take_joined: Final = take_joined  # Bound once, to avoid a global lookup per call.
 
 
 class TlsStream(Stream):
@@ -234,7 +235,7 @@ class TlsStream(Stream):
         size = total_bytes(out)
         self.count_output(link, size)
         if size <= ENCRYPT_BYTES_MAX and not self.is_backed_up:
-            self.send_encrypted(take_joined(out))
+            self.send_encrypted(_take_joined(out))
         else:
             plaintext = self.plaintext or OutputQueue()
             self.plaintext = plaintext
@@ -244,7 +245,7 @@ class TlsStream(Stream):
         if self.buffered_bytes():
             self.note_backlog(link)
         elif link.lane == LANE_REPLICA:
-            self.sample()
+            self.sample_if_needed(link)
 
     def send_plaintext(self, link: Link, plaintext: OutputQueue) -> None:
         """Encrypt and send the queued output until the socket is full."""
