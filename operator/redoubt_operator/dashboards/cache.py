@@ -1,4 +1,4 @@
-"""The rows of the cluster dashboard that say whether a cache is large enough, and for whose keys.
+"""The rows of the cluster dashboard that show whether a cache is large enough, and for whose keys.
 
 The panels use the members' own metrics. Only the masters of a cluster with an eviction policy report a curve.
 """

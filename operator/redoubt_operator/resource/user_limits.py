@@ -1,6 +1,6 @@
 """The `limits` of a RedoubtUser or of a user in `spec.users`, and those of `spec.userPolicy`.
 
-A request above the policy's maximum is lowered instead of refused, so a stricter policy disconnects nobody.
+A request above the policy's maximum is lowered instead of refused, so a stricter policy keeps all clients.
 """
 
 from dataclasses import astuple, dataclass, field

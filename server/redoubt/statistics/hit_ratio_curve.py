@@ -21,7 +21,7 @@ SAMPLED_READS_MIN: Final = 1000
 # A sample with slightly too many or too few misses is rescaled. A larger deviation comes from a single key,
 # such as a missing key that clients poll, and says nothing about the other keys.
 RESCALED_MAX: Final = 0.15
-# Fewer sampled misses than this deviate by chance, and count only in part.
+# Fewer sampled misses than this deviate at random, and count only in part.
 RESCALING_MISSES: Final = 1000
 # When a scan begins or ends, the window mixes the scan's misses with a gain that is over. That is no reason
 # to grow. A notable gain is lasting if the latest interval and this share of the reads have seen half of it.
@@ -140,7 +140,7 @@ def _is_lasting(intervals: list[Interval], total: Interval) -> bool:
 def _ratios(total: Interval) -> list[float]:
     """Return a curve that passes through the measured hit ratio and never falls.
 
-    A size that would refuse writes gets 0, so that nobody chooses that size.
+    A size that would refuse writes gets 0, so that the autoscaler never chooses that size.
     """
     scale = total.key_scale if abs(total.key_scale - 1) < RESCALED_MAX else 1.0
     if abs(total.sampled_misses - total.misses) < RESCALED_MAX * total.misses:

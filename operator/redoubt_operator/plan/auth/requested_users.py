@@ -157,7 +157,7 @@ def _check_rules(
 
 
 def _certificate(spec: ClusterSpec, request: UserRequest) -> str:
-    """Return the `cert=` rule, unless a user in `spec.users` has the rule. A shared URI logs nobody in."""
+    """Return the `cert=` rule, unless a user in `spec.users` has the rule. A shared URI logs no user in."""
     rule = certificate_rule(spec.user_policy, request.namespace, request.name)
     is_taken = bool(rule) and any(rule in normal_form(user.acl).split() for user in spec.users)
     return "" if is_taken else rule
