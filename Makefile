@@ -78,14 +78,14 @@ proof: $(VENV)/.installed ## repeat kills, upgrades and recoveries for hours (ST
 	@tools/proof $(STEPS)
 
 mutants: $(VENV)/.installed ## mutation testing: list which of COUNT=100 mutants survive
-	@$(BIN)/python -u -m bench.mutants --count $(or $(COUNT),100) --seed $(or $(SEED),1)
+	@$(BIN)/python -u -m campaigns mutants --count $(or $(COUNT),100) --seed $(or $(SEED),1)
 
 soak: $(VENV)/.installed ## simulate 10,000 power failures, then run a 30-minute soak test
 	@POWER_SEEDS=10000 $(BIN)/python -m pytest -n 2 tests/redoubt/persist/test_power_loss.py
-	@$(BIN)/python -u -m bench.soak --minutes 30
+	@$(BIN)/python -u -m campaigns soak --minutes 30
 
 chaos: $(VENV)/.installed ## inject random faults for MINUTES=60, and check linearizability (SYNCHRONOUS=1: without WAIT)
-	@$(BIN)/python -u -m bench.chaos --minutes $(or $(MINUTES),60) $(if $(filter 1,$(SYNCHRONOUS)),--synchronous) $(if $(SEED),--seed $(SEED))
+	@$(BIN)/python -u -m campaigns chaos --minutes $(or $(MINUTES),60) $(if $(filter 1,$(SYNCHRONOUS)),--synchronous) $(if $(SEED),--seed $(SEED))
 
 bench: bench-server bench-operator bench-scale ## run the main benchmarks, and update their results in the manual
 

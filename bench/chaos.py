@@ -1,8 +1,8 @@
 """Run the chaos campaign: inject random faults under load, and check the history, the status and the alerts.
 
-    python -m bench.chaos [--minutes 60] [--seed N] [--first-round N] [--synchronous] [--replicated]
-                          [--only ACTION]... [--hold SECONDS] [--fields PATTERN...] [--persistence MODE]
-                          [--replicas N] [--commit HASH] [--pause SECONDS] [--visualizations DIR]
+    python -m campaigns chaos [--minutes 60] [--seed N] [--first-round N] [--synchronous] [--replicated]
+                              [--only ACTION]... [--hold SECONDS] [--fields PATTERN...] [--persistence MODE]
+                              [--replicas N] [--commit HASH] [--pause SECONDS] [--visualizations DIR]
 
 Each line shows a round's actions and the time that the cluster took to settle. The first violation ends the
 run with exit code 1, and the last lines show how to repeat the run. `campaigns/chaos.py` defines the
@@ -148,7 +148,7 @@ def _chaos_options(options: argparse.Namespace) -> ChaosOptions:
 def how_to_repeat(seed: int, last_round: int) -> str:
     """Return the commands that repeat this run. A later option overrides an earlier one."""
     seeded = [] if "--seed" in sys.argv else ["--seed", str(seed)]
-    again = shlex.join(["python", "-m", "bench.chaos", *sys.argv[1:], *seeded])
+    again = shlex.join(["python", "-m", "campaigns", "chaos", *sys.argv[1:], *seeded])
     return f"Repeat the run: {again}\nRepeat from round {last_round}: {again} --first-round {last_round}"
 
 

@@ -1,6 +1,6 @@
 """Run eight client libraries with default options through maintenance and failures.
 
-    python -m bench.client_matrix [--addresses services] [--events NAME...] [--clusters NAME...]
+    python -m campaigns client-matrix [--addresses services] [--events NAME...] [--clusters NAME...]
 
 `campaigns/client_matrix/verdict.py` says what a client may notice. The exit code is 1 after a fault.
 The run uses the real node in REDOUBT_REALNODE. Otherwise it starts a devcluster, and omits TLS.

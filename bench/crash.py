@@ -1,7 +1,7 @@
 """Run the crash campaign: kill a server under load, and check its AOF.
 
-    python -m bench.crash [--rounds 200] [--policies always,everysec,no] [--compiled] [--seed 1]
-                          [--write docs/reference/benchmarks.md]
+    python -m campaigns crash [--rounds 200] [--policies always,everysec,no] [--compiled] [--seed 1]
+                              [--write docs/reference/benchmarks.md]
 
 `campaigns/crash.py` describes the workload and the checks. The exit code is 1 if a check fails.
 """

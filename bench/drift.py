@@ -1,6 +1,6 @@
 """Run the drift test: hours of steady load on a master and a replica that are 90% full.
 
-    python -m bench.drift [--minutes 180] [--limit 1Gi] [--seed 1] [--server COMMAND]
+    python -m campaigns drift [--minutes 180] [--limit 1Gi] [--seed 1] [--server COMMAND]
 
 `campaigns/memory/drift.py` describes the workload. The exit code is 1 if memory, file descriptors or latency
 drift, a server dies, or a write is refused or lost.

@@ -1,6 +1,6 @@
 """Compare the CPU time of an idle master and its replica with Redis 8.8, in the Pod profile.
 
-    python -m bench.idle [--server PATH] [--seconds N]
+    python -m bench.idle [--server PATH] [--seconds N] [--connections N]
 
 All servers are idle during the same seconds. Each holds keys with a TTL, and the master has open connections.
 """
@@ -8,6 +8,7 @@ All servers are idle during the same seconds. Each holds keys with a TTL, and th
 from __future__ import annotations
 
 import argparse
+import resource
 import socket
 import time
 from contextlib import ExitStack
@@ -26,7 +27,11 @@ def main() -> None:
     parser = argparse.ArgumentParser(description="Compare the CPU time of idle Pods with Redis 8.8.")
     parser.add_argument("--server", default=BUILDS["compiled"], help="Path of redoubt-server.")
     parser.add_argument("--seconds", type=int, default=30, help="Duration of the measurement. Default: 30.")
+    parser.add_argument("--connections", type=int, default=CONNECTIONS, help="Default: %(default)s.")
     options = parser.parse_args()
+    # Many connections exceed the usual soft limit.
+    _, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
     profile = pod_profile(command=[options.server])
     with ExitStack() as stack:
         shards = [
@@ -35,7 +40,7 @@ def main() -> None:
         for shard in shards:
             for number in range(KEYS):
                 shard.master.client.ask("SET", number, "value", "EX", 86_400)
-            for _ in range(CONNECTIONS):
+            for _ in range(options.connections):
                 stack.enter_context(socket.create_connection(("127.0.0.1", shard.master.port)))
         time.sleep(SETTLING_MS / 1000)
         before = [cpu_us(shard) for shard in shards]

@@ -1,7 +1,7 @@
 """Run the memory campaign: a full, busy master and replica under hard memory limits.
 
-    python -m bench.memory_limits [--limit 256Mi] [--minutes 10] [--seed 1] [--server COMMAND]
-    python -m bench.memory_limits --phase cache --seed 7
+    python -m campaigns memory [--limit 256Mi] [--minutes 10] [--seed 1] [--server COMMAND]
+    python -m campaigns memory --phase cache --seed 7
 
 `campaigns/memory/campaign.py` describes the rounds and the checks. The exit code is 1 if a check fails.
 """

@@ -1,6 +1,6 @@
 """Run the resharding campaign: kill the operator and a server during slot migration.
 
-    python -m bench.move_kills [--rounds 20] [--seed N] [--compiled]
+    python -m campaigns resharding [--rounds 20] [--seed N] [--compiled]
 
 `campaigns/resharding.py` describes a round. The exit code is 1 if an acknowledged key was lost or a round did
 not settle. The run starts its own devcluster, or uses the real node in REDOUBT_REALNODE.

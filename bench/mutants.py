@@ -1,6 +1,6 @@
 """Run mutation tests on the safety-critical modules.
 
-    python -m bench.mutants [--count 100] [--seed 1] [--skip 0] [PLACE ...]
+    python -m campaigns mutants [--count 100] [--seed 1] [--skip 0] [PLACE ...]
 
 A place is a file or `FILE:LINE`, and selects every mutant there. The exit code is 1 if more than `--allowed`
 mutants survive. A survivor calls for a new test or simpler code, unless the mutant changes no behavior.

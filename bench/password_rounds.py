@@ -1,6 +1,6 @@
 """Run the password campaign: change, rename and delete Secrets while servers are killed.
 
-    python -m bench.password_rounds [--rounds 20] [--seed N]
+    python -m campaigns passwords [--rounds 20] [--seed N]
 
 `campaigns/passwords.py` describes a round. The exit code is 1 if an acknowledged key was lost, a login was
 refused, or a password did not become valid. The run starts its own devcluster, or uses the real node in

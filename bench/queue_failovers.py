@@ -1,6 +1,6 @@
 """Run a BullMQ queue through failovers of a synchronous shard.
 
-    python -m bench.queue_failovers [--rounds 50] [--seed N] [--compiled]
+    python -m campaigns queue-failovers [--rounds 50] [--seed N] [--compiled]
 
 `campaigns/queue_failovers.py` describes a round. The exit code is 1 if an acknowledged job was lost or a
 round did not settle. The run starts its own devcluster, or uses the real node in REDOUBT_REALNODE.

@@ -1,6 +1,6 @@
 """Run the security campaign: enable TLS, and rotate certificates and passwords under load.
 
-    python -m bench.security_story [--rounds 10] [--kills]
+    python -m campaigns security [--rounds 10] [--kills]
 
 `campaigns/security.py` describes the steps. Each round uses a new cluster. The exit code is 1 if an
 acknowledged key was lost, a client saw an error, or a step did not finish. The run starts its own devcluster,

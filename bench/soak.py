@@ -1,7 +1,7 @@
 """Run the soak test: random commands and misbehaving clients against a master.
 
-    python -m bench.soak [--minutes 30] [--interpreted] [--seed 1] [--write docs/reference/benchmarks.md]
-                         [--value-compression lz4] [--standalone]
+    python -m campaigns soak [--minutes 30] [--interpreted] [--seed 1] [--write docs/reference/benchmarks.md]
+                             [--value-compression lz4] [--standalone]
 
 `campaigns/soak.py` describes the workload and the checks. The exit code is 1 if a check fails.
 """

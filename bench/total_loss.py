@@ -1,7 +1,7 @@
 """Run the disaster recovery campaign: lose all Pods and volumes, and restore from the archive.
 
-    python -m bench.total_loss [--keys 1000000] [--shards 3] [--upload-interval 5s] [--compiled]
-                               [--write docs/reference/benchmarks.md]
+    python -m campaigns total-loss [--keys 1000000] [--shards 3] [--upload-interval 5s] [--compiled]
+                                   [--write docs/reference/benchmarks.md]
 
 `campaigns/disaster_recovery.py` describes the run. The results are the age of the oldest lost write (RPO) and
 the time until the new cluster is Ready (RTO). The exit code is 1 if a write from before the recovery target

@@ -1,6 +1,6 @@
 """Run the upgrade campaign: upgrade from a released commit under load, and roll the operator back.
 
-    python -m bench.upgrade_rounds [--rounds 10] [--kills] [--release COMMIT]
+    python -m campaigns upgrade [--rounds 10] [--kills] [--release COMMIT]
 
 `campaigns/upgrade.py` describes the steps. Each round uses a new cluster. The exit code is 1 if an
 acknowledged write was lost, a client saw an error, or a step did not finish. The run starts its own

@@ -4,6 +4,6 @@ Read `chaos.py` first. `workloads/` has the clients that record a history, and `
 `truth/` checks the operator's status and alerts. `crash.py` and `soak.py` test one server process, `memory/`
 tests one shard, and `mutation/` tests the tests. The other campaigns need Kubernetes.
 
-This package has no command line. The command for each campaign is in bench/, where it parses options and
-reports results. The end-to-end tests run most campaigns once, and `make proof` repeats them.
+`python -m campaigns --help` lists the campaigns.
+The end-to-end tests run most campaigns once, and `make proof` repeats them.
 """

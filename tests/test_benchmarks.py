@@ -41,6 +41,7 @@ from bench.support.report import (
     replace_figures,
     split_page,
 )
+from campaigns.__main__ import CAMPAIGNS
 from testbed.processes import server_command
 
 PAGE = chart.PAGE
@@ -76,6 +77,10 @@ def test_every_benchmark_is_in_the_manual_or_has_a_make_target() -> None:
     sources = [PAGE, *(chart.DOCS / "development").glob("*.md")]
     sources += [chart.DOCS.parent / name for name in ("Makefile", "tools/proof")]
     named = {name for path in sources for name in re.findall(r"\bbench[./](\w+)", path.read_text())}
+    started = {
+        name for path in sources for name in re.findall(r"(?:-m |`)campaigns (\w[\w-]*)", path.read_text())
+    }
+    named |= {CAMPAIGNS[name][0].removeprefix("bench.") for name in started}
     programs = {path.stem for path in Path(chart.__file__).parent.glob("[a-z]*.py")}
     assert len(programs) > 40
     assert programs - named == set()

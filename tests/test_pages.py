@@ -5,10 +5,13 @@ from __future__ import annotations
 import fnmatch
 import importlib.util
 import re
+import shlex
 from pathlib import Path
 
 import pytest
 
+from campaigns.__main__ import CAMPAIGNS
+from redoubt_operator.kubectl.arguments import read_arguments
 from tests.test_tidy import ROOT, tracked
 
 PAGES = tracked(".md")
@@ -26,6 +29,7 @@ DEFINED = re.compile(r"^def (test_\w+)", re.MULTILINE)
 PRINTED = re.compile(r"^ *```sh\n(.*?)^ *```$|`([^`\n]+)`", re.MULTILINE | re.DOTALL)
 MADE = re.compile(r"\bmake((?: [a-z]+(?:-[a-z0-9]+)*)+)")
 MODULE = re.compile(r"python -m ((?:bench|devcluster|redoubt|redoubt_operator|tests)\b[\w.]*)([^#;]*)")
+CAMPAIGN = re.compile(r"python -m campaigns (\w[\w-]*)([^#;]*)")
 
 
 def links(page: Path) -> list[tuple[Path, str]]:
@@ -116,7 +120,7 @@ def source(module: str) -> str:
 
 def test_documented_modules_and_their_options_exist() -> None:
     """An option stands in the module itself, or in one of its folder that it imports."""
-    found = printed(MODULE)
+    found = printed(MODULE) | {(CAMPAIGNS[name][0], rest) for name, rest in printed(CAMPAIGN)}
     assert len(found) > 20
     for module, rest in sorted(found):
         text = source(module)
@@ -124,6 +128,17 @@ def test_documented_modules_and_their_options_exist() -> None:
         texts = [text, *(source(one) for one in beside if not is_namespace(one))]
         options = re.findall(r"--[a-z-]+", rest)
         assert [one for one in options if not any(f'"{one}"' in text for text in texts)] == [], module
+
+
+def test_the_plugin_accepts_every_printed_command() -> None:
+    scripts = [script for page in PAGES for script, _ in PRINTED.findall((ROOT / page).read_text())]
+    commands = set(re.findall(r"^ *kubectl redoubt ([^|&<>\n]+)", "".join(scripts), re.MULTILINE))
+    assert "memory demo" in commands
+    for command in sorted(commands):
+        try:
+            read_arguments(shlex.split(command, comments=True))
+        except SystemExit as end:
+            assert not end.code, command
 
 
 def test_documented_tests_exist() -> None:

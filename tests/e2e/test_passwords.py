@@ -55,7 +55,7 @@ def test_the_commands_of_the_page_run_as_printed(serving: Deployment) -> None:
 def test_a_cluster_moves_to_another_secret_and_survives_its_deletion(
     serving: Deployment, needs: Callable[..., None]
 ) -> None:
-    """`python -m bench.password_rounds` repeats this with random kills."""
+    """`python -m campaigns passwords` repeats this with random kills."""
     needs(Fault.KILL)
     secret, new = f"{serving.name}-own", "a-new-password"
     old = serving.password
