@@ -2,7 +2,8 @@
 
 The overhead is the real memory that the dataset does not explain: gaps in the heap, buffers and running work.
 When the overhead has grown, a pass reclaims memory in the background (`redoubt.maintenance.memory.reclaim`).
-If writers outrun the pass and reach `Levels.writes`, they wait for it. They get no error, because their data
+If memory keeps growing above `Levels.reclaim`, the pass gets most of the time, which slows the writers.
+If they still reach `Levels.writes`, they wait for the pass. They get no error, because their data
 may well fit. If the pass then ends above that level, the governor escalates:
 
 1. The holders shed their memory, and the clients with the largest buffers are disconnected. Another pass
@@ -85,6 +86,7 @@ class Governor(Budget):
         self._job = state.scheduler.register("compaction", self._run_job)
         # The size of the dataset when the pass began.
         self._pass_data_bytes = 0
+        self._pass_real_bytes_min = 0  # the lowest real memory during the pass
         self._dataset = DatasetLimit(state, self.levels)
         # The lowest overhead and the lowest real memory since the last pass ended.
         self._settled_overhead = 0
@@ -243,7 +245,10 @@ class Governor(Budget):
         self.run_slice()
         if self.reclaim is None:
             return Backlog.NONE
-        return Backlog.CRITICAL if self.holds_writes else Backlog.SMALL
+        # A slab is free only when its last block has moved, so held writers would wait for most of the walk.
+        self._pass_real_bytes_min = min(self._pass_real_bytes_min, self.real_bytes)
+        is_outrun = self.real_bytes > max(self.levels.reclaim, self._pass_real_bytes_min + self.levels.step)
+        return Backlog.CRITICAL if self.holds_writes or is_outrun else Backlog.SMALL
 
     def pressure(self) -> int:
         limit = self.dataset_limit_bytes
@@ -267,6 +272,7 @@ class Governor(Budget):
         if self.reclaim is None and phase not in (IDLE, WAITING):
             self.reclaim = Reclaim(state, self.clock_us, self.levels.step)
             self._pass_data_bytes = data_bytes(state)
+            self._pass_real_bytes_min = self.real_bytes
         holds_writes = phase not in (IDLE, BACKGROUND)
         if self.reclaim is not None:
             self.reclaim.is_urgent = holds_writes
