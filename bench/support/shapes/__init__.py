@@ -1,0 +1,1 @@
+"""The datasets of `bench.capacity` and `bench.capacity_snapshots`. Start with `shape.py`."""
