@@ -127,6 +127,10 @@ class MemoryBudget:
         if self.unmeasured_bytes_left < 0:
             self.make_way()
 
+    def exhausted_container_bytes(self) -> int:
+        """Return the container's limit if the kernel is about to enforce that limit, and otherwise 0."""
+        return 0
+
     def prepare_retry(self, attempts: int, must_finish: bool) -> bool:
         """Make room for work that the guard has stopped. Return False if nothing more can be freed.
 

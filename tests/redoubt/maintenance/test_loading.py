@@ -1,10 +1,18 @@
 """Data that fitted below the hard limit also fits while it is loaded. A fake process reports the memory."""
 
+import shutil
+
 import pytest
 
 from redoubt.data.keyspace.memory import used_memory
 from redoubt.hooks.process import ProcessHook
+from redoubt.persist.replay.errors import FILES_DAMAGED
 from redoubt.runtime.files.disk import READ_BYTES
+from testbed.pods.client import Violation
+from testbed.pods.member import Member
+from testbed.pods.profile import pod_profile
+from testbed.pods.shard import serve_all_slots
+from testbed.processes import until
 from tests.redoubt.harness import Harness
 from tests.redoubt.replication.network import dataset
 
@@ -75,3 +83,32 @@ def test_a_file_that_exceeds_the_configured_limit_loads_whole_with_one_warning(c
     restarted = RestartedServer("--memory-limit", "2mb", files=original.files)
     assert caplog.text.count("The data being loaded is near the memory limit") == 1
     assert dataset(restarted) == dataset(original)
+
+
+@pytest.mark.process
+@pytest.mark.slow
+@pytest.mark.parametrize("mode", ["rdb", "aof"])
+def test_a_file_that_exceeds_the_container_ends_with_a_message_and_loads_with_more_memory(mode):
+    large, small = (
+        pod_profile("replicated", (), size << 20, persistence={"mode": mode}) for size in (512, 128)
+    )
+    if small.cgroup_parent is None:
+        pytest.skip("this machine cannot create a memory cgroup")
+    with Member("large", large) as original, Member("small", small) as failing:
+        original.start()
+        serve_all_slots(original)
+        for number in range(150):
+            original.client.must("SETRANGE", number, 1_000_000, "x")
+        original.client.must("BGREWRITEAOF" if mode == "aof" else "SAVE")
+        until(lambda: original.client.info("persistence")["aof_rewrite_in_progress"] == "0")
+        original.stop()
+        shutil.copytree(original.data, failing.data)
+        files = {path: path.read_bytes() for path in failing.data.rglob("*.rdb")}
+        with pytest.raises(Violation, match=r"(?s)exited with code 1.*does not fit in the container's"):
+            failing.start()
+        assert FILES_DAMAGED not in failing.log() and "at byte" not in failing.log()
+        assert files and {path: path.read_bytes() for path in files} == files
+        shutil.rmtree(original.data)
+        shutil.copytree(failing.data, original.data)
+        original.start()
+        assert original.client.info("keyspace")["db0"].startswith("keys=150,")

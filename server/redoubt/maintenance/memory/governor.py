@@ -199,8 +199,8 @@ class Governor(Budget):
         if not fits and self.state.gates & GATE_LOADING and not self._has_warned_of_load:
             self._has_warned_of_load = True
             log.warning(
-                "The data being loaded is near the memory limit (%d bytes). If the server is killed, start "
-                "it with a higher limit. With an AOF, run BGREWRITEAOF before you lower the limit again.",
+                "The data being loaded is near the memory limit (%d bytes). If the load fails, start the "
+                "server with a higher limit. With an AOF, run BGREWRITEAOF before you lower it again.",
                 self.limit_bytes,
             )
 
@@ -240,6 +240,12 @@ class Governor(Budget):
 
     def is_exhausted(self) -> bool:
         return self.phase == WAITING and self.is_critical
+
+    def exhausted_container_bytes(self) -> int:
+        if self.real_bytes <= self.levels.critical or not self.state.config.memory_limit_from_cgroup:
+            return 0
+        limit = self.state.process.container_limit_bytes()
+        return limit if self.real_bytes > Levels(limit).critical else 0
 
     def _run_job(self) -> Backlog:
         self.run_slice()

@@ -25,7 +25,7 @@ from redoubt.persist.aof.manifest import Manifest, ManifestEntry, read_manifest
 from redoubt.persist.aof.position import MARK, read_position
 from redoubt.persist.codec.constants import CorruptFile
 from redoubt.persist.rdb.loader import DatasetLoader
-from redoubt.persist.rdb.pacing import load_chunk
+from redoubt.persist.rdb.pacing import DatasetTooLarge, load_chunk
 from redoubt.persist.rdb.reader import RdbReader
 from redoubt.persist.replay.databases import NONE_MISSING, Databases
 from redoubt.persist.replay.errors import (
@@ -141,6 +141,8 @@ class AofLoader(FileJob):
             self.loaded_bytes += len(data)
             try:
                 self._take(data)
+            except DatasetTooLarge as excess:
+                self.fail(str(excess))
             except CorruptFile as corrupt:
                 self.fail(corrupt)
 

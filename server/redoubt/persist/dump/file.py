@@ -20,7 +20,7 @@ from redoubt.interfaces import NO_SUCH_FILE, FileJob, ReadFile, SaveFile
 from redoubt.persist.codec.constants import CorruptFile
 from redoubt.persist.dump.background import CANCELLED, BackgroundSave, ForkedSave, SlicedSave
 from redoubt.persist.rdb.loader import DatasetLoader
-from redoubt.persist.rdb.pacing import load_chunk
+from redoubt.persist.rdb.pacing import DatasetTooLarge, load_chunk
 from redoubt.persist.rdb.reader import RdbReader
 from redoubt.persist.replay.errors import exit_after_load
 from redoubt.persist.snapshot.forkless import begin_snapshot, drained
@@ -281,6 +281,8 @@ class Load(FileJob):
             return
         try:
             load_chunk(self.reader, data, self.dump.state.memory)
+        except DatasetTooLarge as excess:
+            self.fail(str(excess))
         except CorruptFile as corrupt:
             self.fail(corrupt)
 

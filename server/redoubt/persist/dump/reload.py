@@ -16,8 +16,9 @@ from redoubt.command_table.gates import GATE_LOADING
 from redoubt.interfaces import FileJob, ReadFile
 from redoubt.persist.codec.constants import CorruptFile
 from redoubt.persist.rdb.loader import DatasetLoader
-from redoubt.persist.rdb.pacing import load_chunk
+from redoubt.persist.rdb.pacing import DatasetTooLarge, load_chunk
 from redoubt.persist.rdb.reader import RdbReader
+from redoubt.persist.replay.errors import exit_after_load
 
 if TYPE_CHECKING:
     from redoubt.persist.dump.file import DumpFile
@@ -55,6 +56,9 @@ class Reload(FileJob):
             return
         try:
             load_chunk(self.reader, data, self.dump.state.memory)
+        except DatasetTooLarge as excess:  # The next save would replace the file with a part of its keys.
+            self.error = str(excess)
+            self.dump.state.effects.append(exit_after_load(self.error))
         except CorruptFile as corrupt:
             self.error = str(corrupt)
 

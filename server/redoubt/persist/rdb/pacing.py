@@ -18,13 +18,29 @@ PORTION_BYTES: Final = 4096
 FILE_BYTE_WEIGHT: Final = 4
 
 
+class DatasetTooLarge(Exception):
+    """The files are valid, but loading more of them would get the process killed."""
+
+
 def load_chunk(reader: RdbReader, chunk: bytes, memory: MemoryBudget) -> None:
-    """Parse a chunk as far as possible, and block while writes must wait. May raise CorruptFile."""
-    memory.before_replay(len(chunk))
+    """Parse a chunk as far as possible. May raise CorruptFile or DatasetTooLarge."""
+    _make_room(memory, len(chunk))
     if not memory.limit_bytes or memory.real_bytes > memory.limit_bytes:
         # A limit that is already exceeded is not the kernel's, and a pass per portion would only waste time.
         reader.take(chunk)
         return
     reader.feed(chunk)
     while reader.advance(PORTION_BYTES):
-        memory.before_replay(FILE_BYTE_WEIGHT * PORTION_BYTES)
+        _make_room(memory, FILE_BYTE_WEIGHT * PORTION_BYTES)
+
+
+def _make_room(memory: MemoryBudget, size_bytes: int) -> None:
+    """Block while writes must wait. Raise DatasetTooLarge if that has not made room."""
+    memory.before_replay(size_bytes)
+    limit_bytes = memory.exhausted_container_bytes()
+    if limit_bytes:
+        # The text names no position in the file, because the operator takes a position for damage.
+        raise DatasetTooLarge(
+            f"OOM The dataset does not fit in the container's memory limit of {limit_bytes} bytes. "
+            "The data files are intact. Raise the memory limit, and start the server again."
+        )
