@@ -24,7 +24,7 @@ NOT_COPYING: Final = frozenset((
 ))  # fmt: skip
 # A bucket holds a copy of a shorter string, and refers to a longer string.
 PACKED_BYTES_MAX: Final = 256
-# These commands store each short name twice: in a table, and in an index by score or by expiry time.
+# These commands add each name to an index by score or by expiry time.
 INDEXING: Final = frozenset((
     "geoadd", "hexpire", "hexpireat", "hgetex", "hpexpire", "hpexpireat", "hsetex", "zadd",
 ))  # fmt: skip
@@ -38,7 +38,7 @@ MANY_ARGUMENTS: Final = 4096
 PORTIONED: Final = frozenset(
     ("geoadd", "hmset", "hset", "hsetex", "mset", "msetex", "msetnx", "sadd", "zadd")
 )
-# The most by which two copies of a short name exceed the freed arguments, per argument.
+# The most that such an index takes beside the names, per argument.
 INDEXED_EXCESS_BYTES: Final = 28
 # A portion holds whole elements of one, two or three arguments.
 PORTION_ARGUMENTS: Final = 3072
@@ -120,7 +120,7 @@ def _running_bytes(ctx: Session, row: Row, size_bytes: int, count: int, encoded_
         return encoded_bytes + (count * INDEXED_EXCESS_BYTES if row.name in INDEXING else 0)
     stored = _copied_bytes(ctx, row, size_bytes, count)
     if row.name in INDEXING:
-        stored = max(stored, 2 * min(size_bytes, count * PACKED_BYTES_MAX))
+        stored += count * INDEXED_EXCESS_BYTES
     work_bytes = count * ARGUMENT_WORK_BYTES if row.documentation.group in TABLE_GROUPS else 0
     return stored + max(encoded_bytes, work_bytes)
 

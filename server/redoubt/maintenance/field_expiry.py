@@ -59,7 +59,7 @@ class FieldExpiry:
 
     def expire_due(self, keyspace: Keyspace, key: bytes, found: Hash, now_ms: int, limit: int) -> int:
         """Delete up to `limit` expired fields of one hash and return their number."""
-        fields = [] if found.deadlines is None else found.deadlines.due(now_ms, limit)
+        fields = found.expired_fields(now_ms, limit)
         if not fields:
             index_field_expiry(keyspace, key, found)
             return 0
@@ -70,8 +70,7 @@ class FieldExpiry:
         """Delete and propagate expired fields, and delete the hash if it is then empty."""
         changes = keyspace.changes
         size_before = keyspace.begin_change(key, found)
-        for field in fields:
-            found.remove(field)
+        found.remove_all(fields)
         keyspace.end_change(found, size_before)
         index_field_expiry(keyspace, key, found)
         replication = self.state.replication

@@ -108,21 +108,21 @@ def test_the_gaps_that_deleted_data_leaves_between_other_data_are_closed(name):
     assert not is_moving or sparse_bytes() - 2 * baseline < max(gaps / 10, 300_000) < gaps
 
 
-def test_a_sorted_set_has_one_copy_of_a_long_member_even_after_it_has_moved():
+def test_a_sorted_set_finds_its_long_members_after_they_have_moved():
     harness, value = Harness(), SortedSet()
     for number in range(6000):
-        value.put(b"%0100d" % number, number, Limits())
+        value.put(b"%0300d" % number, number, Limits())
     for number in range(6000):
         if number % 4:
-            value.remove(b"%0100d" % number)
+            value.remove(b"%0300d" % number)
         else:
-            value.put(b"%0100d" % number, -number, Limits())
+            value.put(b"%0300d" % number, -number, Limits())
     harness.node.state.keyspaces[0].set(b"k", value)
     before = set(map(id, value.members()))
     compact(harness)
     members = value.members()
-    assert members == [b"%0100d" % number for number in reversed(range(0, 6000, 4))]
-    assert set(map(id, members)) == set(map(id, value.table.names()))
+    assert members == [b"%0300d" % number for number in reversed(range(0, 6000, 4))]
+    assert [value.score_of(member) for member in members] == [-int(member) for member in members]
     assert (set(map(id, members)) != before) == PACKED
 
 

@@ -21,14 +21,11 @@ def test_deadlines_behave_like_a_sorted_dict(steps: list[tuple[bytes, int]], now
             model[name] = due_ms
         else:
             assert deadlines.remove(name) == (model.pop(name, 0) != 0)
-        clone = deadlines.copy()
-        for each in (deadlines, clone):
-            due = sorted((time, name) for name, time in model.items() if time < now_ms)
-            assert each.next_ms == min(model.values(), default=0)
-            assert [(model[name], name) for name in each.due(now_ms, 100)] == due
-            assert each.due(now_ms, 2) == [name for _, name in due[:2]]
-            assert each.count_due(now_ms) == len(due)
-            assert len(each) == len(model)
+        due = sorted((time, name) for name, time in model.items() if time < now_ms)
+        assert deadlines.next_ms == min(model.values(), default=0)
+        assert [(model[name], name) for name in deadlines.due(now_ms, 100)] == due
+        assert deadlines.due(now_ms, 2) == [name for _, name in due[:2]]
+        assert len(deadlines) == len(model)
 
 
 def test_a_time_that_is_put_off_for_ever_does_not_fill_memory() -> None:
@@ -48,8 +45,7 @@ def test_many_names_keep_their_milliseconds() -> None:
         deadlines.set(b"%d" % number, latest_ms - number)
     assert deadlines.next_ms == latest_ms - 1999
     assert deadlines.due(latest_ms - 1997, 10) == [b"1999", b"1998"]
-    assert deadlines.count_due(latest_ms) == 1999
+    assert len(deadlines.due(latest_ms, 2000)) == 1999
     assert deadlines.remove(b"1999") and deadlines.next_ms == latest_ms - 1998
-    clone = deadlines.copy()
-    found = [(name, clone.get(name)) for name in clone.due(latest_ms + 1, 2000)]
+    found = [(name, deadlines.get(name)) for name in deadlines.due(latest_ms + 1, 2000)]
     assert found == [(b"%d" % n, latest_ms - n) for n in range(1998, -1, -1)]

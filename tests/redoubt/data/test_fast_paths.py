@@ -20,6 +20,7 @@ from redoubt.data.native.buckets import entries
 from redoubt.data.native.sorted_sets.zadd_outcome import ADDED, SAME, UPDATED
 from redoubt.data.storage.limits import Limits
 from redoubt.data.types.hash import Hash
+from redoubt.data.types.inline import inlined
 from redoubt.data.types.list import TextList
 from redoubt.data.types.set import MemberSet
 from redoubt.data.types.sorted_set import SortedSet
@@ -76,7 +77,7 @@ def check(db: Keyspace, expected: Structure) -> None:
     """Compare with a structure that was changed by its own methods, and the sums with its size."""
     value = db.get(KEY)
     assert isinstance(value, Structure)
-    assert value.inlined() == expected.inlined()
+    assert inlined(value) == inlined(expected)
     assert value.encoding_name() == expected.encoding_name()
     assert db.value_bytes == size_of(b"1") + size_of(expected) + size_of(b"2")
     assert db.tables[0] is not None

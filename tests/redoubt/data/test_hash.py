@@ -11,6 +11,7 @@ from redoubt.data.encodings import listpack
 from redoubt.data.storage.limits import Limits
 from redoubt.data.storage.sizes import size_of_key
 from redoubt.data.types.hash import PACKED_TABLE_BYTES_MAX, PACKED_TABLE_FIELDS_MAX, Hash, is_valid_hash
+from redoubt.data.types.inline import from_inline, inlined
 from redoubt.data.types.value import size_of
 
 FIELDS = st.one_of(st.integers(0, 12).map(lambda number: b"%d" % number), st.binary(max_size=3))
@@ -115,16 +116,16 @@ def test_a_long_value_changes_the_encoding_for_good(writes: list[dict[bytes, int
             assert len(target.packed) <= PACKED_TABLE_BYTES_MAX
         assert not target.is_packed_table or target.count() <= PACKED_TABLE_FIELDS_MAX
         assert target.encoding_name() == target.copy().encoding_name() == encoding
-        assert encoding == b"listpack" or not target.inlined()
+        assert not (form := inlined(target)) or from_inline(*form).encoding_name() == encoding
         assert dict(target.pairs()) == model
 
 
-def test_a_vector_needs_no_table_until_a_field_has_a_ttl() -> None:
+def test_a_vector_needs_no_table_even_with_a_ttl() -> None:
     target, vector = Hash(), bytes(1536)
     target.put_all([b"v", vector], Limits())
     assert target.table is None and target.size_bytes() <= len(vector) + 150
     target.set_all_due([b"v"], 5)
-    assert target.table is not None and (target.get(b"v", 4), target.get(b"v", 6)) == (vector, None)
+    assert target.table is None and (target.get(b"v", 4), target.get(b"v", 6)) == (vector, None)
 
 
 def test_a_long_value_of_a_small_hash_is_compressed() -> None:

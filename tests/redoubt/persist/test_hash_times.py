@@ -10,10 +10,11 @@ import pytest
 
 from redoubt.data.encodings import listpack
 from redoubt.data.types.hash import Hash
-from redoubt.persist.codec.constants import CorruptFile
+from redoubt.persist.codec.constants import TYPE_HASH_TIMES, CorruptFile
 from redoubt.persist.codec.source import RdbSource
 from redoubt.persist.rdb import payload
-from redoubt.persist.value_types.hash_ttl import PackedTimedHashReader, TimedHashReader
+from redoubt.persist.value_types.hash_table_reader import HashTableReader
+from redoubt.persist.value_types.hash_ttl import PackedTimedHashReader
 from redoubt.resp.replies import OK
 from testbed.processes import Connection, ServerProcess, redis_process, server_process, until
 from testbed.reference_servers import reference_program
@@ -185,4 +186,4 @@ def test_a_malformed_hash_table_with_ttls_is_refused(body: bytes) -> None:
     source.feed((100).to_bytes(8, "little") + body)
     source.gather()
     with pytest.raises(CorruptFile):
-        TimedHashReader().read(source)
+        HashTableReader(TYPE_HASH_TIMES).read(source)

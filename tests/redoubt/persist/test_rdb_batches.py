@@ -11,8 +11,10 @@ from hypothesis import strategies as st
 
 from redoubt.data.keyspace.access_hints import frequency_of, idle_seconds
 from redoubt.data.keyspace.snapshot_cursor import bucket_items
-from redoubt.data.native.buckets.entries import IS_PACKED
-from redoubt.data.types.sorted_set import SortedSetBuilder
+from redoubt.data.native.buckets.entries import IS_PACKED, Entries, put
+from redoubt.data.storage.limits import Limits
+from redoubt.data.types.pending_entries import Pending
+from redoubt.data.types.sorted_set import sorted_set_of
 from redoubt.persist.codec import rdb_batches
 from redoubt.persist.codec.constants import CorruptFile
 from redoubt.persist.codec.encoding import write_length
@@ -36,13 +38,23 @@ def test_uncompressed_batches_equal_those_of_the_twin(pairs):
     assert rdb_batches.encoded_scores(pairs, False) == twin.encoded_scores(pairs, False)
 
 
-@given(st.lists(st.tuples(st.binary(max_size=70), st.floats())), st.integers(0, 12), st.integers(0, 9))
-def test_read_scores_stops_where_the_twin_does(pairs, cut_bytes, count_max):
-    encoded = b"head" + rdb_batches.encoded_scores(pairs[::-1], False)
-    buffer, found, expected = encoded[: max(len(encoded) - cut_bytes, 0)], [], []
-    past = rdb_batches.read_scores(buffer, 4, count_max, found)
-    assert past == twin_of(rdb_batches).read_scores(buffer, 4, count_max, expected)
-    assert found == expected == pairs[: len(found)]
+@given(
+    st.dictionaries(TEXTS, st.tuples(TEXTS, st.sampled_from([0, 5, 70, 2**32 + 3, 2**32 + 4]))), st.booleans()
+)
+def test_the_elements_of_a_bucket_equal_those_of_the_twin(elements, has_values):
+    values = Entries()
+    for name, (value, due_ms) in elements.items():
+        put(values, name, value, due_ms, None)
+    for earliest_ms in (0, 5):
+        arguments = values, has_values, earliest_ms, False
+        assert rdb_batches.encoded_elements(*arguments) == twin_of(rdb_batches).encoded_elements(*arguments)
+
+
+@given(st.lists(st.tuples(st.integers(-(2**190), 2**190), st.integers(-9, 2**63 - 1), st.integers(0, 2**63))))
+def test_stream_ids_equal_those_of_the_twin(rows):
+    ids = [row[0] for row in rows]
+    for pending in (None, [Pending(b"", *row[1:]) for row in rows]):
+        assert rdb_batches.encoded_ids(ids, pending) == twin_of(rdb_batches).encoded_ids(ids, pending)
 
 
 def loaded_sorted_set(pairs):
@@ -56,11 +68,9 @@ def loaded_sorted_set(pairs):
 def test_batches_and_single_members_load_into_one_sorted_set():
     forms = Random(1).choices([b"member:%d", b"%d", b"%070d"], [50, 1, 1], k=1000)
     pairs = [(form % at, at / 2) for at, form in enumerate(forms)]
-    loaded, builder = loaded_sorted_set(pairs), SortedSetBuilder(len(pairs))
-    for member, score in reversed(pairs):
-        builder.add(member, score)
-    assert loaded.slice(0, 1000) == pairs == [(member, loaded.table.score(member)) for member, _ in pairs]
-    assert loaded.size_bytes() == builder.finish().size_bytes()
+    loaded = loaded_sorted_set(pairs)
+    assert loaded.slice(0, 1000) == pairs == [(member, loaded.score_of(member)) for member, _ in pairs]
+    assert loaded.size_bytes() == sorted_set_of(pairs, Limits()).size_bytes()
 
 
 @pytest.mark.parametrize("wrong", [(b"member:7", 0.0), (b"other", float("nan"))], ids=["duplicate", "nan"])
@@ -99,12 +109,18 @@ def test_small_keys_are_written_as_the_per_key_writer_would(policy):
     client.pipeline(
         f"SADD s a 5 {2**62}", "JSON.SET j $ 1", "XADD x * f v", f"SET {'k' * 300} v", "EXPIRE h 99"
     )
+    for count in (1, 30):
+        words = " ".join(f"{at} member-{at}" for at in range(count))
+        client.pipeline(*[f"{name} {name}{count} {words}" for name in ("HSET", "ZADD", "RPUSH", "SADD")])
+        client.pipeline(f"HSET H{count} {words}", f"SETBIT b{count} {100 * count} 1")
+        client.pipeline(*[f"HSET {key}{count} a 1 0 {'v' * (65 + 9 * count)} b 2" for key in "tT"])
+        client.pipeline(*[f"HEXPIRE {key}{count} 99 FIELDS 2 7 0" for key in "HT"])
     harness.advance(3000)
     keyspace = harness.node.state.keyspaces[0]
     left = []
     for position in range(len(keyspace.buckets)):
         bucket, out, writer = keyspace.buckets[position], [], RdbWriter(is_compressed=False)
-        others = rdb_batches.write_small_keys(bucket.values, keyspace.tracking.policy, False, out)
+        others = rdb_batches.write_small_keys(bucket.values, keyspace.tracking.policy, False, True, out)
         left += [(key, due_ms) for key, _, due_ms in others]
         for key, value, due_ms in bucket_items(bucket):
             if (key, due_ms) not in left:

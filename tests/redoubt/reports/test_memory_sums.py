@@ -12,17 +12,22 @@ import pytest
 
 from redoubt.data.encodings.list_chunk import is_compressed
 from redoubt.data.keyspace.database import Keyspace
-from redoubt.data.native.sorted_sets.score_index import COPIED_MAX
-from redoubt.data.storage.sizes import BUCKET_BYTES, size_of_bytes, size_of_key, size_of_shared_key
+from redoubt.data.storage.sizes import (
+    BUCKET_BYTES,
+    EXPIRY_BYTES,
+    size_of_bytes,
+    size_of_key,
+)
 from redoubt.data.types.element_table import ENTRY_BYTES as TABLE_ENTRY_BYTES
 from redoubt.data.types.element_table import ElementTable
 from redoubt.data.types.hash import Hash
+from redoubt.data.types.inline import inlined
 from redoubt.data.types.list import CHUNK_BYTES, LISTS_BYTES, TextList
 from redoubt.data.types.set import MemberSet
 from redoubt.data.types.sorted_set import SortedSet
 from redoubt.data.types.stream import NODE_BYTES, STREAM_BYTES, Stream
 from redoubt.data.types.stream_group import CONSUMER_BYTES, GROUP_BYTES, PENDING_BYTES
-from redoubt.data.types.value import STRUCTURE_BYTES, Structure, Value, size_of
+from redoubt.data.types.value import STRUCTURE_BYTES, Value, size_of
 from tests.effort import effort
 from tests.redoubt.harness import Client, Harness
 
@@ -32,21 +37,21 @@ STEPS = 1500
 
 def recounted(value: Value) -> int:
     """Count a value from what it holds."""
-    if isinstance(value, Structure) and value.inlined():
-        return len(value.inlined())
+    if form := inlined(value):
+        return 1 + len(form[1]) if len(form[1]) < 255 else size_of_bytes(form[1])
     if isinstance(value, TextList):
         chunks = sum(size_of_bytes(chunk) + CHUNK_BYTES for chunk in value.chunks)
         return STRUCTURE_BYTES + LISTS_BYTES + chunks
     if isinstance(value, Stream):
         return recounted_stream(value)
-    if isinstance(value, (Hash, MemberSet, SortedSet)):
+    if isinstance(value, SortedSet):
+        index = value.score_index
+        return STRUCTURE_BYTES + (size_of_bytes(value.packed) if index is None else index.size_bytes())
+    if isinstance(value, (Hash, MemberSet)):
         size = STRUCTURE_BYTES
         size += size_of_bytes(value.packed) if value.table is None else recounted_table(value.table)
         if isinstance(value, Hash) and value.deadlines is not None:
-            size += value.deadlines.size_bytes()
-        if isinstance(value, SortedSet) and value.score_index is not None:
-            assert value.score_index.count == value.count()
-            size += value.score_index.size_bytes()
+            size += size_of_bytes(value.times()) if value.table is None else value.deadlines.size_bytes()
         return size
     return size_of(value)
 
@@ -55,8 +60,7 @@ def recounted_table(table: ElementTable) -> int:
     size = BUCKET_BYTES * len(table.buckets)
     for bucket in table.buckets:
         for name, value in bucket.values.items():
-            is_shared = table.is_indexed and len(name) > COPIED_MAX
-            size += TABLE_ENTRY_BYTES + (size_of_shared_key(name) if is_shared else size_of_key(name))
+            size += TABLE_ENTRY_BYTES + size_of_key(name) + EXPIRY_BYTES * (name in bucket.expiries)
             size += size_of(value) if table.has_values else 0
     return size
 

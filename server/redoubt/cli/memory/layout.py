@@ -11,9 +11,8 @@ from __future__ import annotations
 from typing import Final
 
 from redoubt.cli.memory.sampling import Sample, Samples
-from redoubt.data.native.memory.object_sizes import size_of_length
 from redoubt.data.storage.sizes import EXPIRY_BYTES, size_of_name, size_of_text
-from redoubt.data.types.value import INLINE_MAX, STRUCTURE_BYTES
+from redoubt.data.types.value import size_of_packed
 
 REDIS_OBJECT_BYTES: Final = 16
 # A short string shares one allocation with its object.
@@ -45,7 +44,7 @@ class RedoubtLayout:
 
     def pack(self, length: int) -> int:
         """Return the size of a value whose listpack or intset has this length."""
-        return 1 + length if length <= INLINE_MAX else STRUCTURE_BYTES + size_of_length(length)
+        return size_of_packed(length)
 
     def key_overhead(self, sample: Sample) -> int:
         """Return the size of a key without its value."""

@@ -37,9 +37,9 @@ from redoubt.commands.hashes.hash_field_options import FieldOptions, parse_field
 from redoubt.commands.hashes.hash_reading import values_of
 from redoubt.commands.portions import run_in_portions
 from redoubt.commands.reply_size import CheckedReply
-from redoubt.data.native.sorted_sets.score_index import COPIED_MAX
+from redoubt.data.types.field_order import FIELD_TTL_BYTES
 from redoubt.data.types.hash import Hash
-from redoubt.dispatch.request_memory import MANY_ARGUMENTS, PACKED_BYTES_MAX, allows_portions, unit_bytes
+from redoubt.dispatch.request_memory import MANY_ARGUMENTS, allows_portions, unit_bytes
 from redoubt.resp.doubles import integer_text
 from redoubt.resp.replies import Reply
 
@@ -147,11 +147,9 @@ def _set_in_portions(ctx: Session, argv: list[bytes], options: FieldOptions) -> 
     first, past = options.words_at, options.words_at + len(options.words)
     options.words = []  # This list would keep the arguments alive.
     if options.has_time and ctx.row is not None:
-        # The freed arguments pay for the fields in the hash, but not for those in the index of expiry times.
+        # The freed arguments pay for the fields in the hash, but not for their expiry times.
         size_bytes = 0 if ctx.is_master_link else unit_bytes(ctx, ctx.row, argv)
-        for index in range(first, past, 2):
-            size_bytes += min(len(argv[index]), PACKED_BYTES_MAX) + min(len(argv[index]), COPIED_MAX)
-        ctx.require_growth(size_bytes)
+        ctx.require_growth(size_bytes + FIELD_TTL_BYTES * (past - first) // 2)
 
     def set_portion(ctx: Session, portion: list[bytes]) -> Reply:
         pairs = portion[first : len(portion) - (len(argv) - past)]

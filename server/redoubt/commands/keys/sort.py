@@ -174,7 +174,7 @@ class Sorting:
         self._past = self._total if options.limit < 0 else min(self._first + options.limit, self._total)
         self._has_text_weights = options.by is not None and options.is_alphabetic and not options.is_unsorted
         self._has_invalid_weight = False
-        self._entries = ScoredResult(is_sole_owner=self._has_text_weights or not isinstance(found, SortedSet))
+        self._entries = ScoredResult(is_set=False)
         # A list or a sorted set that is read in its own order.
         self._unsorted: Structure | None = None
         # A single portion without weights needs no entries.

@@ -141,7 +141,7 @@ class AddOperation:
         old = target.find_score(member)
         if old is None:
             if not self.only_existing:
-                target.replace(member, score, None, ctx.state.limits)
+                target.put(member, score, ctx.state.limits)
                 self.added += 1
                 self.result = score
             return
@@ -155,7 +155,7 @@ class AddOperation:
             return
         self.result = score
         if score != old:
-            target.replace(member, score, old, ctx.state.limits)
+            target.put(member, score, ctx.state.limits)
             self.updated += 1
 
     def notify(self, ctx: Session, key: bytes) -> None:
@@ -469,7 +469,7 @@ def pop_member(ctx: Session, key: bytes, found: SortedSet, is_lowest: bool) -> t
 def _pop_many(ctx: Session, key: bytes, found: SortedSet, count: int, is_lowest: bool, form: int) -> Reply:
     """Pop up to `count` members from one end, and return them outermost first."""
     first, past = _outermost(found, count, is_lowest)
-    if found.table is None and form == ctx.resp:
+    if found.score_index is None and form == ctx.resp:
         reply = range_reply(ctx, found, first, past, not is_lowest, form)
     else:  # No guard stops a pop, and the average size that `range_reply` uses can hide a huge member.
         reply = long_reply(ctx, found, first, past, not is_lowest, form, None)
@@ -549,7 +549,7 @@ def _random_pairs(ctx: Session, found: SortedSet, count: int) -> Pairs:
     """Return distinct random pairs, fewer than the set has."""
     random, total = ctx.db.random, found.count()
     ranks = distinct_indexes(random, total, count)
-    if found.table is not None or count <= _PACKED_DRAWS_MAX:
+    if found.score_index is not None or count <= _PACKED_DRAWS_MAX:
         return [found.at(rank) for rank in ranks]
     pairs = found.slice(0, total)
     return [pairs[rank] for rank in ranks]
@@ -559,7 +559,7 @@ def _sample_with_repetition(ctx: Session, found: SortedSet, count: int, form: in
     """Sample `count` pairs. Raise CommandError if the reply grows too large."""
     check_random_count(count, found.count())
     random = ctx.db.random
-    pairs = found.slice(0, found.count()) if found.table is None else []
+    pairs = found.slice(0, found.count()) if found.score_index is None else []
     drawn = CheckedReply(ctx, True)
     for _ in range(count):
         pair = pairs[int(random.random() * len(pairs))] if pairs else found.random_pair(random)

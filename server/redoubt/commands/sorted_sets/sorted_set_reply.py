@@ -24,7 +24,7 @@ NESTED: Final = 3
 
 def range_reply(ctx: Session, found: SortedSet, first: int, past: int, is_reversed: bool, form: int) -> Reply:
     """Return the ranks [first, past). Raise CommandError if they do not fit in the memory limit."""
-    if found.table is None or is_short(past - first, found.count(), found.size_bytes()):
+    if found.score_index is None or is_short(past - first, found.count(), found.size_bytes()):
         return Encoded(found.reply(first, past, is_reversed, form))
     return long_reply(ctx, found, first, past, is_reversed, form, None)
 

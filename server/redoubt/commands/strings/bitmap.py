@@ -32,6 +32,8 @@ from redoubt.commands.arguments import SYNTAX_ERROR, integer, is_keyword, upper
 from redoubt.commands.lookup import editable_text, read_text
 from redoubt.commands.strings.string_range import overwrite
 from redoubt.data.encodings.integers import INTEGER_MAX, parse_integer
+from redoubt.data.keyspace import fast_paths
+from redoubt.data.keyspace.fast_paths import NOT_HANDLED
 from redoubt.data.native.strings import bit_ops
 from redoubt.data.types.string import buffer_of, text_slice
 from redoubt.data.types.value import GrowableText, Text
@@ -95,6 +97,11 @@ def setbit(ctx: Session, argv: list[bytes]) -> Reply:
     bit = integer(argv[3], _BAD_BIT)
     if bit not in (0, 1):
         raise CommandError(_BAD_BIT)
+    old = fast_paths.set_bit(ctx.db, key, offset, bit, ctx.now_ms)
+    if old != NOT_HANDLED:
+        if old != bit:
+            ctx.notify(EVENT_STRING, b"setbit", key)
+        return old
     found = editable_text(ctx, key)
     buffer = buffer_of(found)
     old = read_field(buffer, offset, 1, False)

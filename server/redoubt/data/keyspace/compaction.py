@@ -18,6 +18,7 @@ from redoubt.data.keyspace.database import Keyspace
 from redoubt.data.native.arrays.sparse_slots import Slots
 from redoubt.data.native.buckets.entries import Entries, move_entries
 from redoubt.data.native.memory import heap
+from redoubt.data.native.sorted_sets.score_index import ScoreIndex
 from redoubt.data.storage.compression import CompressedText
 from redoubt.data.storage.hash_table import Bucket, Table
 from redoubt.data.types.array import SparseArray
@@ -37,7 +38,7 @@ PARTS: Final[dict[type, tuple[str, ...]]] = {
     CompressedText: ("packed",),
     Hash: ("packed", "table", "deadlines"),
     MemberSet: ("packed", "table"),
-    SortedSet: ("packed", "table", "score_index"),
+    SortedSet: ("packed", "score_index"),
     TextList: ("chunks", "counts"),
     Stream: ("packs", "node_ids", "groups", "group_sizes"),
     SparseArray: ("slots",),
@@ -104,12 +105,10 @@ class Compaction:
     def _move_parts(self, owner: Any, position: int) -> None:
         names = PARTS.get(type(owner))
         if names is not None:
-            for name in () if position else names:
+            for name in names:
                 part = _move_attribute(owner, name)
                 if _has_parts(part):
                     self._owners.append((part, 0))
-            if isinstance(owner, SortedSet) and _move_index_rows(owner, position):
-                self._owners.append((owner, position + ROWS_PER_STEP))
         elif isinstance(owner, Entries):
             self._add(move_entries(owner))
         elif isinstance(owner, list):
@@ -118,18 +117,15 @@ class Compaction:
             self._add(_move_items(owner, position, position + ITEMS_PER_STEP))
         elif isinstance(owner, bytearray):
             heap.move_buffer(owner)
+        elif isinstance(owner, ScoreIndex):
+            if owner.move_rows(position, ROWS_PER_STEP):
+                self._owners.append((owner, position + ROWS_PER_STEP))
         elif isinstance(owner, Slots) and owner.move_slices(position, ROWS_PER_STEP):
             self._owners.append((owner, position + ROWS_PER_STEP))
 
     def _add(self, owners: list[object]) -> None:
         for owner in owners:
             self._owners.append((owner, 0))
-
-
-def _move_index_rows(owner: SortedSet, position: int) -> bool:
-    """Move some rows of a score index, and their members. Return whether more rows follow."""
-    index, table = owner.score_index, owner.table
-    return index is not None and table is not None and index.move_rows(position, ROWS_PER_STEP, table.buckets)
 
 
 def _move_bucket(keyspace: Keyspace, table: Table, index: int) -> None:

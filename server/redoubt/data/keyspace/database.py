@@ -26,9 +26,9 @@ from redoubt.data.native.buckets import entries
 from redoubt.data.native.buckets.entries import Access
 from redoubt.data.storage.compression import Compression
 from redoubt.data.storage.hash_table import Bucket, Table
-from redoubt.data.storage.sizes import SHORT_MAX, STAMP_BYTES, size_of_key
+from redoubt.data.storage.sizes import STAMP_BYTES, size_of_key
 from redoubt.data.types.inline import from_inline, inlined
-from redoubt.data.types.value import Value, size_of
+from redoubt.data.types.value import Value, is_inline, size_of
 
 # Creating or freeing a value of this size takes about 20 us. Other changes take 1 us.
 LARGE_BYTES: Final = 64 * 1024
@@ -98,6 +98,8 @@ class Keyspace(KeyTables):
         # The latest `now_ms`, also as an object, so that compiled code does not box it for each lookup.
         self._now_ms = 0
         self._boxed_now_ms: object = 0
+        # Whether the latest `begin_change` received a temporary object.
+        self._was_inline = False
         self.start_empty()
 
     def read(self, key: bytes, now_ms: int) -> Value | None:
@@ -261,6 +263,7 @@ class Keyspace(KeyTables):
             self.save_key(table, bucket, key)
         self.changing = table
         self.changing_key = key
+        self._was_inline = is_inline(value)
         return size_of(value)
 
     def end_change(self, value: Value, size_before: int) -> None:
@@ -287,7 +290,7 @@ class Keyspace(KeyTables):
     def _record_change(self, value: Value, size_before: int) -> int:
         """Write back an inline value and update the byte counts. Return the value's growth in bytes."""
         size = size_of(value)
-        if size <= SHORT_MAX or size_before <= SHORT_MAX:
+        if self._was_inline or is_inline(value):
             # The value is or was stored inline in its bucket, so the caller changed a temporary object.
             bucket = self.bucket_of(self.changing_key)
             assert bucket is not None

@@ -19,12 +19,11 @@ from redoubt.data.native.buckets.entries import Entries
 from redoubt.data.native.sorted_sets.zadd_outcome import SAME
 from redoubt.data.storage.hash_table import Bucket
 from redoubt.data.storage.limits import Limits
-from redoubt.data.storage.sizes import SHORT_MAX
 from redoubt.data.types.element_table import PRESENT
 from redoubt.data.types.list import TextList
 from redoubt.data.types.set import MemberSet
 from redoubt.data.types.sorted_set import SortedSet
-from redoubt.data.types.value import Structure
+from redoubt.data.types.value import INLINE_TEXT_MAX, Structure
 
 # A pop copies its element, so the handler must ask the memory budget for a larger one.
 POPPED_BYTES_MAX: Final = 256 * 1024
@@ -38,6 +37,7 @@ _put_field: Final = inline_ops.put_field
 _add_member: Final = inline_ops.add_member
 _put_score: Final = inline_ops.put_score
 _pop_member: Final = inline_ops.pop_member
+_exchange_bit: Final = inline_ops.exchange_bit
 
 
 def increase(db: Keyspace, key: bytes, number: int, now_ms: int) -> object:
@@ -57,7 +57,7 @@ def push(db: Keyspace, key: bytes, text: bytes, is_first: bool, limits: Limits, 
     bucket = _bucket_of(db, key, now_ms, True)
     if bucket is None or len(text) > LARGE_BYTES:
         return NOT_HANDLED
-    found: object = _push(bucket.values, key, text, is_first)
+    found: object = _push(bucket.values, key, text, is_first, limits.list_elements)
     if isinstance(found, TextList):
         size_before = found.size_bytes()
         found.push(text, is_first, limits)
@@ -152,6 +152,16 @@ def pop_member(db: Keyspace, key: bytes, is_lowest: bool, now_ms: int) -> tuple[
     return cast("tuple[bytes, float]", found[0])
 
 
+def set_bit(db: Keyspace, key: bytes, offset: int, bit: int, now_ms: int) -> int:
+    """Set a bit of an inline string. Return the previous bit, or NOT_HANDLED."""
+    bucket = _bucket_of(db, key, now_ms, True) if offset >> 3 < INLINE_TEXT_MAX else None
+    old = None if bucket is None else _exchange_bit(bucket.values, key, offset, bit)
+    if bucket is None or old is None:
+        return NOT_HANDLED
+    _record_change(db, bucket, key, 0, old != bit)
+    return old
+
+
 def _bucket_of(db: Keyspace, key: bytes, now_ms: int, is_change: bool) -> Bucket | None:
     """Return the key's bucket, prepared for a write if `is_change`. None means the key is expired or
     absent.
@@ -169,7 +179,7 @@ def _record_object_change(
     db: Keyspace, bucket: Bucket, key: bytes, value: Structure, size_before: int
 ) -> None:
     size = value.size_bytes()
-    if size <= SHORT_MAX:  # The value fits inline again.
+    if value.inline_kind():  # The value fits inline again.
         bucket.values[key] = value
     db.note_size(key, size)
     _record_change(db, bucket, key, size - size_before, True)

@@ -10,6 +10,7 @@ may have field TTLs (RENAME, COPY, RESTORE, loading, slot import).
 from __future__ import annotations
 
 from redoubt.data.keyspace.database import Keyspace
+from redoubt.data.types.field_order import exact_ms
 from redoubt.data.types.hash import Hash
 from redoubt.data.types.value import Value
 
@@ -18,7 +19,7 @@ def index_field_expiry(keyspace: Keyspace, key: bytes, value: Value) -> None:
     """Update the index for the value that `key` now holds."""
     next_ms = value.next_due_ms() if isinstance(value, Hash) else 0
     if next_ms:
-        keyspace.field_deadlines.set(key, next_ms)
+        keyspace.field_deadlines.set(key, exact_ms(next_ms))
     else:
         keyspace.field_deadlines.remove(key)
 

@@ -21,6 +21,7 @@ from redoubt.data.native.memory.page_release import drop_pages
 from redoubt.data.storage.compression import CompressedText
 from redoubt.data.storage.hash_table import Bucket, Table
 from redoubt.data.types.expiry_index import ExpiryIndex
+from redoubt.data.types.sorted_set import SortedSet
 from redoubt.data.types.value import (
     GrowableText,
     SnapshotView,
@@ -137,10 +138,7 @@ class LazyFreeQueue:
             for view in views:
                 view.abandon()
         elif isinstance(value, Structure):
-            index = value.side_index()
-            if index is not None:
-                self._free_index(index)
-            if value.size_bytes() > BYTES_FREED_AT_ONCE:
+            if value.size_bytes() > BYTES_FREED_AT_ONCE or (is_lazy and _has_large_index(value)):
                 self.values.append(value)
             parts = detach_buckets(value)
             if not is_lazy:
@@ -153,15 +151,10 @@ class LazyFreeQueue:
 
     def free_expiry_index(self, index: ExpiryIndex) -> None:
         """Free a database's index of hashes with expiring fields."""
-        self._free_index(index.names)
+        if index.names.count() > ELEMENTS_FREED_AT_ONCE:
+            self.values.append(index.names)
         if index.joined is not None:
             self.free_expiry_index(index.joined)
-
-    def _free_index(self, index: Structure) -> None:
-        """Free an auxiliary structure, which does not count as an object in INFO."""
-        if index.count() > ELEMENTS_FREED_AT_ONCE:
-            self.values.append(index)
-            self.add_buckets([], detach_buckets(index)[1:], 0)
 
     def _free_strings(self, count: int) -> None:
         """Free waiting strings now, because commands can create long strings faster than ticks free them."""
@@ -175,8 +168,7 @@ class LazyFreeQueue:
             self._release_string()
         for _ in range(min(bucket_limit, len(self.later))):
             self.free(self.later.pop(), is_lazy=True)
-        if self.values and not self.values[-1].free_some(bucket_limit):
-            self.values.pop()
+        self._release_values(bucket_limit)
         freed_bytes = 0
         for _ in range(min(bucket_limit, len(self.buckets))):
             bucket = self.buckets.pop()
@@ -189,6 +181,16 @@ class LazyFreeQueue:
                     self.free_in_batch(value, is_lazy=True)
             if freed_bytes > BYTES_FREED_AT_ONCE:
                 break
+
+    def _release_values(self, pieces: int) -> None:
+        """Free a part of one value, or several values that are no larger than a few buckets."""
+        for _ in range(min(pieces, len(self.values))):
+            is_small = self.values[-1].size_bytes() <= BYTES_FREED_AT_ONCE // VALUE_BUCKETS_AT_ONCE
+            if self.values[-1].free_some(pieces):
+                return
+            self.values.pop()
+            if not is_small:
+                return
 
     def _release_string(self) -> None:
         if drop_pages(self.strings, self.dropped_bytes, STRING_BYTES_AT_ONCE):
@@ -221,12 +223,26 @@ def long_string(value: Value) -> bytes | bytearray | None:
 
 def detach_buckets(value: Structure) -> list[Bucket]:
     """Detach the buckets of a discarded value, to be freed from the end. Return none for a small value."""
+    if _has_large_index(value):
+        return [_sentinel()]
     table = value.element_table()
     if table is None or table.key_count <= ELEMENTS_FREED_AT_ONCE or not table.buckets:
         return []
-    below = Bucket(0)
-    below.list_index = 0
-    below.values[b""] = 0
     parts, table.buckets = table.buckets, []
-    parts.insert(0, below)
+    parts.insert(0, _sentinel())
     return parts
+
+
+def _has_large_index(value: Structure) -> bool:
+    return (
+        isinstance(value, SortedSet)
+        and value.score_index is not None
+        and value.count() > ELEMENTS_FREED_AT_ONCE
+    )
+
+
+def _sentinel() -> Bucket:
+    bucket = Bucket(0)
+    bucket.list_index = 0
+    bucket.values[b""] = 0
+    return bucket

@@ -25,13 +25,14 @@ def make_growable(keyspace: Keyspace, key: bytes) -> bytes | GrowableText:
     size_before = size_of(strings[0])
     views = keyspace.discarded.detach_string(strings[0])
     text = GrowableText(b"")
-    bucket.values[key] = text
+    bucket.values[key] = 0  # This placeholder has the size of a reference, so the bucket allocates nothing.
     buffer = move_pages(strings)
     if buffer is None:
         bucket.values[key] = strings[0]
         _attach(views, strings[0])
         return strings[0]
     text.buffer = buffer
+    bucket.values[key] = text
     _attach(views, text)
     keyspace.begin_change(key, text)
     keyspace.end_quietly(text, size_before, False)

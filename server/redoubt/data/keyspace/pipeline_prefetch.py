@@ -10,6 +10,8 @@ from typing import Final
 
 from redoubt.data.keyspace.database import Keyspace
 from redoubt.data.native.buckets.prefetch import PREFETCH_MIN_TABLE_KEYS, prefetch_commands
+from redoubt.data.native.sorted_sets.score_index import prefetch_members
+from redoubt.data.types.sorted_set import SortedSet
 from redoubt.data.types.value import ELEMENT_ARGUMENT, Structure
 
 # The usual position of a command's key.
@@ -25,7 +27,10 @@ def prefetch_pipeline(db: Keyspace, commands: list[list[bytes]], count: int) -> 
             prefetch_commands(db.tables, commands, KEY_WORD)
     elif words > ELEMENT_ARGUMENT:
         value = db.get(first[KEY_WORD])
-        if isinstance(value, Structure):
+        if isinstance(value, SortedSet):
+            if value.score_index is not None and value.count() >= PREFETCH_MIN_TABLE_KEYS:
+                prefetch_members(value.score_index, commands)
+        elif isinstance(value, Structure):
             table = value.element_table()
             if table is not None and table.key_count >= PREFETCH_MIN_TABLE_KEYS:
-                prefetch_commands([table], commands, value.element_argument())
+                prefetch_commands([table], commands, ELEMENT_ARGUMENT)

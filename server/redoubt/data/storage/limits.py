@@ -32,7 +32,7 @@ DIRECTIVES: Final = (
 )
 # The chunk size for a negative list-max-listpack-size, indexed by its absolute value.
 LIST_SIZES_BYTES: Final = (0, 4096, 8192, 16384, 32768, 65536)
-# The most entries that a listpack stored inline in its bucket can have.
+# The fast paths for inline values add no element to a hash, set or sorted set of this size.
 INLINE_ENTRIES_MAX: Final = 128
 
 
@@ -52,7 +52,7 @@ class Limits:
         self.list_depth = 0
         self.zset_members = 128
         self.zset_bytes = 64
-        # Whether every structure that fits inline is also within the element limits above.
+        # Whether the element limits above allow those fast paths.
         self.allows_inline = True
         # The limits of a stream node. 0 means unlimited.
         self.stream_bytes = 4096

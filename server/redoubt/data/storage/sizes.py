@@ -42,11 +42,6 @@ def size_of_key(key: bytes) -> int:
     return size_of_name(len(key))
 
 
-def size_of_shared_key(key: bytes) -> int:
-    """Return the size of a key to which its bucket only refers."""
-    return size_of_bytes(key) + (PACKED_ENTRY_BYTES + PACKED_NUMBER_BYTES if PACKED else 0)
-
-
 def size_of_name(length: int) -> int:
     """Return the size of a key of this length in its bucket."""
     return PACKED_ENTRY_BYTES + size_of_text(length) if PACKED else size_of_length(length)

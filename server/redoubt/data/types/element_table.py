@@ -1,4 +1,4 @@
-"""The hash table of a large hash, set or sorted set.
+"""The hash table of a large hash or set.
 
 `ElementTable` extends the table that holds a database's keys (`redoubt.data.storage.hash_table`). Inserts
 never pause to resize, SCAN has Redis's guarantee, and a random element costs O(1). The subclass resizes
@@ -13,8 +13,14 @@ from typing import Any, Final
 
 from mypy_extensions import mypyc_attr
 
-from redoubt.data.native.buckets.entries import Entries, add_scores, add_shared, append_keys, discard, put
-from redoubt.data.native.sorted_sets.score_index import COPIED_MAX
+from redoubt.data.native.buckets.entries import (
+    Entries,
+    append_keys,
+    discard,
+    expiry_of,
+    put,
+)
+from redoubt.data.native.buckets.prefetch import PREFETCH_MIN_TABLE_KEYS, prefetch_keys
 from redoubt.data.storage.hash_table import (
     KEYS_PER_BUCKET,
     RANDOM_TRIES_MAX,
@@ -25,7 +31,7 @@ from redoubt.data.storage.hash_table import (
     index_of,
     value_in,
 )
-from redoubt.data.storage.sizes import BUCKET_BYTES, PACKED, size_of_key, size_of_shared_key
+from redoubt.data.storage.sizes import BUCKET_BYTES, EXPIRY_BYTES, PACKED, size_of_key
 from redoubt.data.types.sampling import Selection, distinct_indexes, is_large_sample
 from redoubt.data.types.snapshot_views import TableView
 from redoubt.data.types.value import SnapshotView, Value, size_of
@@ -42,22 +48,20 @@ SHARE_DRAWN_MAX: Final = 3
 ELEMENTS_AT_ONCE: Final = 4096
 # Bound once, because compiled code would otherwise look up these functions on every call.
 _put: Final = put
-_add_shared: Final = add_shared
 _discard: Final = discard
+_expiry_of: Final = expiry_of
 _key_at: Final[Callable[[Entries[Any], int], bytes]] = Entries.key_at
 _append_keys: Final = append_keys
 
 
 @mypyc_attr(acyclic=True)
 class ElementTable(Table):
-    """A map from element names to values or scores."""
+    """A map from element names to values."""
 
-    def __init__(self, has_values: bool = True, is_indexed: bool = False) -> None:
+    def __init__(self, has_values: bool = True) -> None:
         super().__init__(is_compact=True)  # One long value suffices to make a table of a small collection.
         # Without values, all names share one placeholder, which counts as no memory.
         self.has_values = has_values
-        # Whether a score index has the same names, and shares the long names.
-        self.is_indexed = is_indexed
         self.element_bytes = 0
         self.views: list[TableView] | None = None
 
@@ -67,19 +71,19 @@ class ElementTable(Table):
         return value
 
     def score(self, member: bytes) -> float | None:
-        """Return the score of a member of a sorted set, or None."""
+        """Return the score that a command has stored for a member, or None."""
         score: float | None = value_in(self.bucket_of(member).values, member)
         return score
 
     def put(self, name: bytes, value: Value | float) -> bool:
         """Store an element and return whether it is new."""
         self.before_change(name)
-        old = self._store(name, value)
+        old = _put(self.bucket_of(name).values, name, value, None, None)
         if self.has_values:
             self.element_bytes += size_of(value) if old is None else size_of(value) - _described_size(old)
         if old is not None:
             return False
-        self.element_bytes += self._name_bytes(name)
+        self.element_bytes += size_of_key(name)
         self.key_count += 1
         if self.wants_split():
             self.split()
@@ -87,19 +91,26 @@ class ElementTable(Table):
                 view.after_split(self.origin_of_last())
         return True
 
-    def _store(self, name: bytes, value: Value | float) -> object:
-        """Return the description of the replaced value, or None."""
-        values = self.bucket_of(name).values
-        if self.is_indexed and len(name) > COPIED_MAX and _add_shared(values, name, value):
-            return None
-        return _put(values, name, value, None, None)
+    def due_ms(self, name: bytes) -> int:
+        """Return the expiry time of an element, or 0."""
+        return _expiry_of(self.bucket_of(name).values, name)
 
-    def _name_bytes(self, name: bytes) -> int:
-        return size_of_shared_key(name) if self.is_indexed and len(name) > COPIED_MAX else size_of_key(name)
+    def exchange_due(self, name: bytes, due_ms: int) -> int:
+        """Set the expiry time of an element, and return the previous time. Only with 0 may it be missing."""
+        bucket = self.bucket_of(name)
+        old_ms = _expiry_of(bucket.values, name)
+        if old_ms != due_ms:
+            self.before_change(name)
+            if due_ms:
+                bucket.writable_expiries()[name] = due_ms
+            else:
+                bucket.writable_expiries().pop(name, 0)
+            self.element_bytes += EXPIRY_BYTES * (int(due_ms > 0) - int(old_ms > 0))
+        return old_ms
 
     def copy(self) -> ElementTable:
         """Return a table with the same elements. Long names and values are shared."""
-        clone = ElementTable(self.has_values, self.is_indexed)
+        clone = ElementTable(self.has_values)
         while clone.bucket_count() < self.bucket_count():
             clone.split()
         for bucket, original in zip(clone.buckets, self.buckets, strict=True):
@@ -121,32 +132,13 @@ class ElementTable(Table):
         while KEYS_PER_BUCKET * self.bucket_count() < self.key_count + count:
             self.split()
 
-    def fill_scores(self, pairs: list[tuple[bytes, float]]) -> None:
-        """Add new members with their scores to a table that has no views."""
-        self.make_room(len(pairs))
-        score_bytes = size_of(0.0)
-        for member, score in pairs:
-            # A listpack that was loaded without deep validation can repeat a member.
-            if self._store(member, score) is None:
-                self.key_count += 1
-                self.element_bytes += self._name_bytes(member) + score_bytes
-
-    def add_short_scores(self, pairs: list[tuple[bytes, float]]) -> int:
-        """Like `fill_scores` after `expect`, for names that are not shared. Stop at the first duplicate."""
-        added = add_scores(self.buckets, pairs)
-        self.key_count += added
-        self.element_bytes += added * size_of(0.0)
-        for at in range(added):
-            self.element_bytes += size_of_key(pairs[at][0])
-        return added
-
     def remove(self, name: bytes) -> bool:
-        """Remove an element and return whether it existed."""
+        """Remove an element that has no expiry time, and return whether it existed."""
         self.before_change(name)
         old = _discard(self.bucket_of(name).values, name)
         if old is None:
             return False
-        self.element_bytes -= self._name_bytes(name) + (_described_size(old) if self.has_values else 0)
+        self.element_bytes -= size_of_key(name) + (_described_size(old) if self.has_values else 0)
         self.key_count -= 1
         if self.wants_merge():
             for view in self.views or []:
@@ -158,6 +150,11 @@ class ElementTable(Table):
         """Reserve buckets incrementally for `count` more elements of a value that is being loaded."""
         if self.key_count % RESERVED_AT_ONCE == 0:
             self.reserve(self.key_count + count)
+
+    def prefetch(self, items: list[Any], first: int, step: int) -> None:
+        """Prefetch the buckets for the names `items[first::step]` of one batch."""
+        if self.key_count >= PREFETCH_MIN_TABLE_KEYS:
+            prefetch_keys([self], items, first, step)
 
     def before_change(self, name: bytes) -> None:
         """Notify the live views that an element or its TTL is about to change."""

@@ -3,7 +3,7 @@
 The index is a sorted set with the times as scores, so it is compact when small and never pauses when large. A
 double represents every millisecond of the next 285,000 years exactly.
 
-A hash indexes its fields with a TTL, and a keyspace indexes the hashes that have such fields.
+A keyspace indexes the hashes that have fields with a TTL.
 """
 
 from __future__ import annotations
@@ -15,13 +15,12 @@ from mypy_extensions import mypyc_attr
 from redoubt.data.native.sorted_sets.zadd_outcome import SAME
 from redoubt.data.storage.limits import Limits
 from redoubt.data.storage.sizes import size_of_bytes
-from redoubt.data.types.sorted_set import Bound, SortedSet
+from redoubt.data.types.sorted_set import SortedSet
 from redoubt.data.types.value import STRUCTURE_BYTES
 
 _LIMITS: Final = Limits()
-# Keep the listpack short, because every read of a field searches it.
+# Keep the listpack short, because every deletion of a key searches it.
 _LIMITS.zset_members = 32
-_NO_TIME: Final = Bound(0.0, b"", True)
 
 
 @mypyc_attr(acyclic=True)
@@ -48,25 +47,12 @@ class ExpiryIndex:
         if self.names.put(name, float(due_ms), _LIMITS) != SAME:
             self._update_next(due_ms)
 
-    def set_all(self, names: list[bytes], due_ms: int) -> None:
-        """Give one or more names the same expiry time."""
-        for name in names:
-            self.names.put(name, float(due_ms), _LIMITS)
-        self._update_next(due_ms)
-
     def remove(self, name: bytes) -> bool:
         """Remove a name and return whether it existed."""
         if not self.next_ms or not self.names.remove(name):
             return False
         self._find_next()
         return True
-
-    def remove_all(self, names: list[bytes]) -> None:
-        """Remove those of the names that exist."""
-        if self.next_ms:
-            for name in names:
-                self.names.remove(name)
-            self._find_next()
 
     def join(self, other: ExpiryIndex) -> None:
         """Attach another index for `take_joined`, in O(1). `other` must have no joined index itself."""
@@ -102,21 +88,8 @@ class ExpiryIndex:
         first = self.names.slice(0, min(limit, self.names.count()))
         return [name for name, score in first if score < now_ms]
 
-    def count_due(self, now_ms: int) -> int:
-        """Count the names that expired before `now_ms`. O(1) if there are none."""
-        if not 0 < self.next_ms < now_ms:
-            return 0
-        return self.names.ranks_by_score(_NO_TIME, Bound(float(now_ms), b"", False))[1]
-
-    def copy(self) -> ExpiryIndex:
-        """Return an independent copy."""
-        clone = ExpiryIndex()
-        clone.names = self.names.copy()
-        clone.next_ms = self.next_ms
-        return clone
-
     def size_bytes(self) -> int:
         names = self.names
-        if names.table is None:
+        if names.score_index is None:
             return 2 * STRUCTURE_BYTES + size_of_bytes(names.packed)
         return STRUCTURE_BYTES + names.size_bytes()

@@ -7,11 +7,11 @@ compressed.
 
 One long value, such as a URL or a vector, makes a table of a hash with few fields. The objects of a table
 take over 200 bytes, so such a hash stays in its listpack as a packed table. OBJECT ENCODING and RDB files
-show a packed table as a table. A packed table has no field TTLs and no compressed values.
+show a packed table as a table. A packed table has no compressed values.
 
-Field TTLs live in a separate `ExpiryIndex`, so a hash without them pays nothing. An expired field is hidden
-from callers that pass `now_ms` until the field is removed. Snapshots and commands from the master pass 0,
-which hides nothing.
+Field TTLs repeat no names. A listpack has a string of times beside it (`field_times`). A table has the times
+in its entries, and an index by time (`field_order`). An expired field is hidden from callers that pass
+`now_ms` until the field is removed. Snapshots and commands from the master pass 0, which hides nothing.
 
 Source: Redis `src/t_hash.c`.
 """
@@ -25,18 +25,30 @@ from mypy_extensions import mypyc_attr
 
 from redoubt.data.encodings import listpack
 from redoubt.data.encodings.listpack import EMPTY, FIRST
-from redoubt.data.native.listpacks import listpack_batch, listpack_ops
+from redoubt.data.native.listpacks import field_times, listpack_batch, listpack_ops
+from redoubt.data.native.sorted_sets.score_index import ScoreIndex
 from redoubt.data.storage.compression import Compression
-from redoubt.data.storage.hash_table import Bucket, Table
+from redoubt.data.storage.hash_table import Table
 from redoubt.data.storage.limits import Limits
 from redoubt.data.storage.sizes import size_of_bytes
 from redoubt.data.types.digest import OBJECT_HASH, Digest
 from redoubt.data.types.element_table import SHARE_DRAWN_MAX, ElementTable
-from redoubt.data.types.expiry_index import ExpiryIndex
+from redoubt.data.types.field_order import copy_of_order, count_due, due_at, exact_ms, reorder, timed_fields
 from redoubt.data.types.sampling import distinct_indexes
 from redoubt.data.types.snapshot_views import TableView
 from redoubt.data.types.string import string_bytes, text_length
-from redoubt.data.types.value import INLINE_HASH, INLINE_MAX, STRUCTURE_BYTES, SnapshotView, Structure
+from redoubt.data.types.value import (
+    INLINE_HASH,
+    INLINE_MAX,
+    INLINE_PACKED_TABLE,
+    INLINE_TIMED_HASH,
+    INLINE_TIMED_TABLE,
+    NOT_INLINE,
+    STRUCTURE_BYTES,
+    SnapshotView,
+    Structure,
+    size_of_packed,
+)
 
 PAIR: Final = 2
 # Each write copies a packed table, and each read searches its fields in order. Above this size, the objects
@@ -55,6 +67,13 @@ _pick: Final = listpack_batch.pick
 _put_fields: Final = listpack_batch.put_fields
 _values_of: Final = listpack_batch.values_of
 _without: Final = listpack_batch.without
+_NO_TIMES: Final = field_times.NO_TIMES
+_due_of: Final = field_times.due_of
+_due_times: Final = field_times.due_times
+_earliest_of: Final = field_times.earliest_of
+_with_due: Final = field_times.with_due
+_without_timed: Final = field_times.without_fields
+_order_bytes: Final = ScoreIndex.size_bytes
 
 
 @mypyc_attr(acyclic=True)
@@ -65,8 +84,10 @@ class Hash(Structure):
         # Used only while `table` is None.
         self.packed = packed
         self.table: ElementTable | None = None
-        # Created by the first field TTL and never removed, because Redis never reverts the encoding either.
-        self.deadlines: ExpiryIndex | None = None
+        # The times of a listpack, or the order of a table. The first field TTL creates them. They are never
+        # removed, because Redis never reverts the encoding either.
+        self.deadlines: bytes | ScoreIndex | None = None
+        self._next_ms = 0
         self.is_packed_table = False
 
     def type_name(self) -> bytes:
@@ -82,24 +103,35 @@ class Hash(Structure):
         return self.table is None and not self.is_packed_table
 
     def size_bytes(self) -> int:
-        if self._is_inline():
-            return 1 + len(self.packed)
-        size = STRUCTURE_BYTES if self.deadlines is None else STRUCTURE_BYTES + self.deadlines.size_bytes()
-        return size + (size_of_bytes(self.packed) if self.table is None else self.table.size_bytes())
+        deadlines = self.deadlines
+        if self.table is not None:
+            order_bytes = 0 if deadlines is None else _order_bytes(self._order())
+            return STRUCTURE_BYTES + self.table.size_bytes() + order_bytes
+        if not isinstance(deadlines, bytes):
+            return size_of_packed(len(self.packed))
+        if self.inline_kind():
+            return size_of_packed(len(self.packed) + len(deadlines))
+        return STRUCTURE_BYTES + size_of_bytes(self.packed) + size_of_bytes(deadlines)
 
-    def _is_inline(self) -> bool:
-        return len(self.packed) <= INLINE_MAX and self.is_listpack() and self.deadlines is None
+    def inline_kind(self) -> int:
+        if self.table is not None or len(self.packed) > INLINE_MAX:
+            return NOT_INLINE
+        if self.deadlines is None:
+            return INLINE_PACKED_TABLE if self.is_packed_table else INLINE_HASH
+        if len(self.packed) + len(self.times()) > INLINE_MAX:
+            return NOT_INLINE
+        return INLINE_TIMED_TABLE if self.is_packed_table else INLINE_TIMED_HASH
 
-    def inlined(self) -> bytes:
-        return INLINE_HASH + self.packed if self._is_inline() else b""
+    def inline_content(self) -> bytes:
+        return self.packed if self.deadlines is None else self.packed + self.times()
 
     def copy(self) -> Structure:
         clone = Hash(self.packed)
         clone.is_packed_table = self.is_packed_table
         if self.table is not None:
             clone.table = self.table.copy()
-        if self.deadlines is not None:
-            clone.deadlines = self.deadlines.copy()
+        clone.deadlines = copy_of_order(self._order()) if self._has_order() else self.deadlines
+        clone._next_ms = self._next_ms
         return clone
 
     def count(self) -> int:
@@ -132,7 +164,7 @@ class Hash(Structure):
         return view
 
     def free_some(self, pieces: int) -> bool:
-        return False
+        return self._has_order() and self._order().free_rows(pieces)
 
     def open_views(self) -> list[SnapshotView]:
         return [] if self.table is None else list(self.table.views or [])
@@ -143,9 +175,6 @@ class Hash(Structure):
 
     def element_table(self) -> Table | None:
         return self.table
-
-    def side_index(self) -> Structure | None:
-        return None if self.deadlines is None else self.deadlines.names
 
     def may_hold_compressed(self) -> bool:
         return self.table is not None
@@ -218,7 +247,7 @@ class Hash(Structure):
     def _put_in_packed_table(self, pairs: list[bytes], limits: Limits) -> bool:
         """Set fields if the result can be a packed table. Otherwise return False without any change."""
         fields_max = min(limits.hash_fields, PACKED_TABLE_FIELDS_MAX)
-        if self.deadlines is not None or max(self.count(), len(pairs) // PAIR) > fields_max:
+        if max(self.count(), len(pairs) // PAIR) > fields_max:
             return False
         length_max = min(max(limits.compression.bytes_min - 1, 0), PACKED_TABLE_BYTES_MAX)
         packed = _put_fields(self.packed, pairs, length_max, fields_max)
@@ -235,12 +264,15 @@ class Hash(Structure):
     def remove_all(self, fields: list[bytes]) -> int:
         """Remove fields and return the number that existed."""
         count = self.count()
-        self.persist_all(fields)
-        if self.table is None:
-            self.packed = _without(self.packed, fields, PAIR)
-        else:
+        if self.table is not None:
+            self.persist_all(fields)
             for field in fields:
                 self.table.remove(field)
+        elif self._next_ms:
+            self.packed, times = _without_timed(self.packed, self.times(), fields)
+            self.set_times(times)
+        else:
+            self.packed = _without(self.packed, fields, PAIR)
         return count - self.count()
 
     def unpack(self) -> None:
@@ -251,6 +283,12 @@ class Hash(Structure):
         words = _texts(self.packed)
         for position in range(0, len(words), PAIR):
             table.put(words[position], words[position + 1])
+        if self.deadlines is not None:
+            order = ScoreIndex()
+            for due_ms, field in self.timed_fields(0, self.count()):
+                reorder(order, field, table.exchange_due(field, exact_ms(due_ms)), exact_ms(due_ms))
+            self.deadlines = order
+            self._next_ms = due_at(order, 0)
         self.table = table
         self.packed = EMPTY
         self.is_packed_table = False
@@ -268,9 +306,13 @@ class Hash(Structure):
         if not self.has_hidden(now_ms):
             return found
         visible: list[bytes] = []
-        for position in range(0, len(found), PAIR):
-            if not self.is_hidden(found[position], now_ms):
-                visible += found[position : position + PAIR]
+        is_packed, dues = self.table is None, _due_times(self.times())
+        for index in range(len(found) // PAIR):
+            due_ms = (
+                dues[index] if index < len(dues) else 0 if is_packed else self.due_ms(found[PAIR * index])
+            )
+            if not 0 < due_ms < now_ms:
+                visible += found[PAIR * index : PAIR * (index + 1)]
         return visible
 
     def pairs(self, now_ms: int = 0) -> list[tuple[bytes, bytes]]:
@@ -280,7 +322,9 @@ class Hash(Structure):
 
     def fields(self, now_ms: int = 0) -> list[bytes]:
         """Return the unexpired fields."""
-        found = _column(self.packed, False) if self.table is None else self.table.names()
+        if self.table is None:
+            return self.words(now_ms)[::PAIR] if self.has_hidden(now_ms) else _column(self.packed, False)
+        found = self.table.names()
         if self.has_hidden(now_ms):
             return [field for field in found if not self.is_hidden(field, now_ms)]
         return found
@@ -339,7 +383,11 @@ class Hash(Structure):
 
     def hidden_count(self, now_ms: int) -> int:
         """Count the expired fields. O(1) if there are none."""
-        return 0 if self.deadlines is None else self.deadlines.count_due(now_ms)
+        if not self.has_hidden(now_ms):
+            return 0
+        if self.table is not None:
+            return count_due(self._order(), now_ms)
+        return len([due_ms for due_ms in _due_times(self.times()) if 0 < due_ms < now_ms])
 
     def visible_count(self, now_ms: int) -> int:
         """Return the number of unexpired fields."""
@@ -347,29 +395,69 @@ class Hash(Structure):
 
     def due_ms(self, field: bytes) -> int:
         """Return when a field expires, in absolute milliseconds, or 0."""
-        return 0 if self.deadlines is None else self.deadlines.get(field)
+        if not self._next_ms:
+            return 0
+        return _due_of(self.packed, self.times(), field) if self.table is None else self.table.due_ms(field)
 
     def next_due_ms(self) -> int:
         """Return when the first field expires, or 0 if none does."""
-        return 0 if self.deadlines is None else self.deadlines.next_ms
+        return self._next_ms
+
+    def timed_fields(self, first: int, past: int) -> list[tuple[int, bytes]]:
+        """Return the times and names of the fields with a TTL, from rank `first` to `past` by expiry time."""
+        if not self._next_ms:
+            return []
+        if self.table is not None:
+            return timed_fields(self._order(), self.table, first, past)
+        dues = _due_times(self.times())
+        ordered = sorted([due_ms for due_ms in dues if due_ms])[:past]
+        if not ordered:
+            return []
+        # Usually few fields are due, so only their names become objects.
+        indexes = [index for index in range(len(dues)) if 0 < dues[index] <= ordered[-1]]
+        words = _pick(self.packed, indexes, PAIR)
+        return sorted([(dues[indexes[at]], words[PAIR * at]) for at in range(len(indexes))])[first:past]
+
+    def expired_fields(self, now_ms: int, limit: int) -> list[bytes]:
+        """Return up to `limit` expired fields, earliest first."""
+        count = min(limit, self.hidden_count(now_ms))
+        return [field for _, field in self.timed_fields(0, count)] if count else []
 
     def set_due(self, field: bytes, due_ms: int) -> None:
         """Set the absolute expiry time of an existing field."""
-        if self.table is not None:
-            self.table.before_change(field)
-        self._writable_deadlines().set(field, due_ms)
+        self.set_all_due([field], due_ms)
 
     def set_all_due(self, fields: list[bytes], due_ms: int) -> None:
-        """Set the absolute expiry time of one or more existing fields."""
-        self._before_ttl_changes(fields)
-        self._writable_deadlines().set_all(fields, due_ms)
-
-    def _writable_deadlines(self) -> ExpiryIndex:
-        if self.is_packed_table:
-            self.unpack()
+        """Set the absolute expiry time of existing fields. 0 removes the TTLs, and skips missing fields."""
+        table, due_ms = self.table, exact_ms(due_ms)
+        if table is None:
+            self.set_times(_with_due(self.packed, self.times(), fields, due_ms))
+            return
         if self.deadlines is None:
-            self.deadlines = ExpiryIndex()
-        return self.deadlines
+            self.deadlines = ScoreIndex()
+        order = self._order()
+        for field in fields:
+            old_ms = table.exchange_due(field, due_ms)
+            reorder(order, field, old_ms, due_ms)
+            if old_ms == self._next_ms or 0 < due_ms < self._next_ms:
+                self._next_ms = due_at(order, 0)
+
+    def times(self) -> bytes:
+        """Return the expiry times of a listpack, in the format of `field_times`."""
+        deadlines = self.deadlines
+        return deadlines if isinstance(deadlines, bytes) else _NO_TIMES
+
+    def set_times(self, times: bytes) -> None:
+        self.deadlines = times
+        self._next_ms = _earliest_of(times)
+
+    def _has_order(self) -> bool:
+        return self.table is not None and self.deadlines is not None
+
+    def _order(self) -> ScoreIndex:
+        order = self.deadlines
+        assert order is not None and not isinstance(order, bytes)
+        return order
 
     def persist(self, field: bytes) -> None:
         """Remove the TTL of a field."""
@@ -377,14 +465,8 @@ class Hash(Structure):
 
     def persist_all(self, fields: list[bytes]) -> None:
         """Remove the TTLs of fields."""
-        if self.deadlines is not None:
-            self._before_ttl_changes(fields)
-            self.deadlines.remove_all(fields)
-
-    def _before_ttl_changes(self, fields: list[bytes]) -> None:
-        if self.table is not None:
-            for field in fields:
-                self.table.before_change(field)
+        if self._next_ms:
+            self.set_all_due(fields, 0)
 
     def scan(self, cursor: int, count: int) -> tuple[int, list[bytes]]:
         """Return the next cursor (0 at the end), and fields with their values. A listpack comes whole."""
@@ -401,24 +483,23 @@ class Hash(Structure):
 
 
 class HashView(TableView):
-    """A live view of a large hash. The expiry times of the fields appear as the expiries of each bucket."""
+    """A live view of a large hash. Ignore the expiries of its buckets if `earliest_ms` is 0."""
 
     def __init__(self, value: Hash, table: ElementTable) -> None:
         super().__init__(value, table, table.size_bytes())
-        self._hash = value
         # When the first field expires, or 0 if no field has a TTL.
         self.earliest_ms = value.next_due_ms()
 
-    def copy_bucket(self, bucket: Bucket) -> Bucket:
-        clone = bucket.shallow_copy()
-        if self.earliest_ms:
-            for field in bucket.values:
-                if due_ms := self._hash.due_ms(field):
-                    clone.writable_expiries()[field] = due_ms
-        return clone
 
-    def readable(self, bucket: Bucket) -> Bucket:
-        return self.copy_bucket(bucket) if self.earliest_ms else bucket
+def inline_hash(kind: int, content: bytes) -> Hash:
+    """Recreate a packed table, or a hash with field TTLs, from its inline form."""
+    made = Hash(content)
+    made.is_packed_table = kind != INLINE_TIMED_HASH
+    if kind != INLINE_PACKED_TABLE:
+        size = content[0] | content[1] << 8  # A listpack starts with its size.
+        made.packed = content[:size]
+        made.set_times(content[size:])
+    return made
 
 
 def is_valid_hash(packed: bytes, is_deep: bool = True) -> bool:

@@ -13,8 +13,17 @@ from mypy_extensions import mypyc_attr
 
 from redoubt.data.json.nodes import text_of
 from redoubt.data.json.tree import Node, Piece, Tree, memory_of
+from redoubt.data.storage.sizes import SHORT_MAX
 from redoubt.data.types.digest import Digest
-from redoubt.data.types.value import INLINE_JSON, INLINE_MAX, STRUCTURE_BYTES, SnapshotView, Structure, Value
+from redoubt.data.types.value import (
+    INLINE_JSON,
+    NOT_INLINE,
+    STRUCTURE_BYTES,
+    SnapshotView,
+    Structure,
+    Value,
+    size_of_packed,
+)
 
 # Freeing this many leaves takes about as long as freeing one bucket, which is the unit of lazy freeing.
 LEAVES_PER_PIECE: Final = 8
@@ -46,13 +55,17 @@ class JsonDocument(Structure):
 
     def size_bytes(self) -> int:
         root = self.root
-        if isinstance(root, bytes) and len(root) <= INLINE_MAX:
-            return 1 + len(root)
+        if isinstance(root, bytes) and len(root) < SHORT_MAX:
+            return size_of_packed(len(root))
         return STRUCTURE_BYTES + memory_of(root)
 
-    def inlined(self) -> bytes:
+    def inline_kind(self) -> int:
         root = self.root
-        return INLINE_JSON + root if isinstance(root, bytes) and len(root) <= INLINE_MAX else b""
+        return INLINE_JSON if isinstance(root, bytes) and len(root) < SHORT_MAX else NOT_INLINE
+
+    def inline_content(self) -> bytes:
+        assert isinstance(self.root, bytes)
+        return self.root
 
     def count(self) -> int:
         """Return the size in bytes, because the members of the root say little about a document's size."""

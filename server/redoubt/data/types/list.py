@@ -35,7 +35,15 @@ from redoubt.data.storage.limits import Limits
 from redoubt.data.storage.sizes import size_of_bytes
 from redoubt.data.types.digest import OBJECT_LIST, Digest
 from redoubt.data.types.snapshot_views import PACKS_AT_ONCE, ChunkView
-from redoubt.data.types.value import INLINE_LIST, INLINE_MAX, STRUCTURE_BYTES, SnapshotView, Structure
+from redoubt.data.types.value import (
+    INLINE_LIST,
+    INLINE_MAX,
+    NOT_INLINE,
+    STRUCTURE_BYTES,
+    SnapshotView,
+    Structure,
+    size_of_packed,
+)
 
 # A chunk's slots in `chunks` and `counts`, and the size of those two lists (measured).
 CHUNK_BYTES: Final = 16
@@ -87,15 +95,15 @@ class TextList(Structure):
         return b"listpack" if len(self.chunks) <= 1 else b"quicklist"
 
     def size_bytes(self) -> int:
-        if self._is_inline():
-            return 1 + len(self.chunks[0])
+        if self.inline_kind():
+            return size_of_packed(len(self.chunks[0]))
         return STRUCTURE_BYTES + LISTS_BYTES + self.bytes_of_chunks + CHUNK_BYTES * len(self.chunks)
 
-    def _is_inline(self) -> bool:
-        return len(self.chunks) == 1 and len(self.chunks[0]) <= INLINE_MAX
+    def inline_kind(self) -> int:
+        return INLINE_LIST if len(self.chunks) == 1 and len(self.chunks[0]) <= INLINE_MAX else NOT_INLINE
 
-    def inlined(self) -> bytes:
-        return INLINE_LIST + self.chunks[0] if self._is_inline() else b""
+    def inline_content(self) -> bytes:
+        return self.chunks[0]
 
     def copy(self) -> TextList:
         clone = TextList()

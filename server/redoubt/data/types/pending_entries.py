@@ -87,16 +87,35 @@ class IdMap:
 
     def get(self, entry_id: int) -> Pending | None:
         """Return the pending entry for an ID, or None."""
-        return self.find(entry_id)[1]
-
-    def find(self, entry_id: int) -> tuple[int, Pending | None]:
-        """Return the stored ID object and its entry, so that a second map can share the ID object."""
         if self._is_behind_all(entry_id):
-            return entry_id, None
+            return None
         chunk_index = _position(self._lasts, entry_id)
         ids = self._ids[chunk_index]
         at = _position(ids, entry_id)
-        return (ids[at], self._values[chunk_index][at]) if ids[at] == entry_id else (entry_id, None)
+        return self._values[chunk_index][at] if ids[at] == entry_id else None
+
+    def find_all(self, wanted: list[int]) -> list[Pending]:
+        """Return the entries up to the first missing ID. Neighboring IDs need no search.
+
+        Each ID in `wanted` is replaced with the stored object, which a second map can then share.
+        """
+        found: list[Pending] = []
+        ids: list[int] = []
+        chunk_index = at = 0
+        for entry_id in wanted:
+            at += 1
+            if at >= len(ids) or ids[at] != entry_id:
+                if not ids or not ids[0] <= entry_id <= ids[-1]:
+                    if self._is_behind_all(entry_id):
+                        break
+                    chunk_index = _position(self._lasts, entry_id)
+                    ids = self._ids[chunk_index]
+                at = _position(ids, entry_id)
+                if ids[at] != entry_id:
+                    break
+            wanted[len(found)] = ids[at]
+            found.append(self._values[chunk_index][at])
+        return found
 
     def put(self, entry_id: int, pending: Pending) -> Pending | None:
         """Insert or replace the pending entry for an ID. Return the replaced entry, or None."""

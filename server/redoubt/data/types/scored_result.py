@@ -1,34 +1,31 @@
 """Collects and orders the members and scores that a command computes, such as ZUNIONSTORE or SORT.
 
 A member and its score take about 120 bytes more as objects than in a `ScoreIndex`. A result of up to one
-portion therefore stays a list, and a longer result moves into an index. That index becomes part of the new
+portion therefore stays a list, and a longer result moves into an index. That index becomes the new
 sorted set, or shrinks while the command reads the result.
 """
 
 from __future__ import annotations
 
-from array import array
 from typing import Final
 
 from mypy_extensions import mypyc_attr
 
 from redoubt.data.native.sorted_sets.score_index import ScoreIndex
-from redoubt.data.storage.hash_table import index_of
 from redoubt.data.storage.limits import Limits
-from redoubt.data.types.element_table import ELEMENTS_AT_ONCE, ElementTable
-from redoubt.data.types.sorted_set import SortedSet, sorted_pairs, sorted_set_of
+from redoubt.data.types.element_table import ELEMENTS_AT_ONCE
+from redoubt.data.types.sorted_set import SortedSet, indexed_set, sorted_pairs, sorted_set_of
 
 _index_add: Final = ScoreIndex.add
-_index_at: Final = ScoreIndex.at
 
 
 @mypyc_attr(acyclic=True)
 class ScoredResult:
     """Pairs in the order of a sorted set. Members may repeat, unless the result becomes a sorted set."""
 
-    def __init__(self, is_sole_owner: bool = False) -> None:
-        """Only a result that never becomes a sorted set may be the sole owner of its members."""
-        self._is_sole_owner = is_sole_owner
+    def __init__(self, is_set: bool = True) -> None:
+        """Without `is_set`, the result saves the memory of a lookup, and cannot become a sorted set."""
+        self._is_set = is_set
         self.count = 0
         # The pairs of a result without an index.
         self._pairs: list[tuple[bytes, float]] = []
@@ -46,8 +43,7 @@ class ScoredResult:
         if self._index is None:
             if self.count <= ELEMENTS_AT_ONCE:
                 return
-            self._index = ScoreIndex()
-            self._index.is_sole_owner = self._is_sole_owner
+            self._index = ScoreIndex(self._is_set)
         for member, score in self._pairs:
             _index_add(self._index, score, member)
         self._pairs = []
@@ -80,20 +76,4 @@ class ScoredResult:
             return sorted_set_of(self._pairs, limits)
         if self.count <= limits.zset_members:
             return sorted_set_of(index.pairs(0, self.count), limits)
-        made = SortedSet()
-        made.score_index = index
-        made.table = _table_of(index)
-        return made
-
-
-def _table_of(index: ScoreIndex) -> ElementTable:
-    """Fill one bucket at a time. Buckets that grow together leave gaps in each size class of the heap."""
-    table = ElementTable(is_indexed=True)
-    count = index.count
-    table.make_room(count)
-    ranks = [array("I") for _ in range(table.bucket_count())]
-    for rank in range(count):
-        ranks[index_of(_index_at(index, rank)[0], table.mask, len(ranks))].append(rank)
-    while ranks:
-        table.fill_scores([_index_at(index, rank) for rank in ranks.pop()])
-    return table
+        return indexed_set(index)

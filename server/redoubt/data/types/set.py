@@ -19,7 +19,6 @@ from redoubt.data.encodings.integers import parse_integer
 from redoubt.data.native.listpacks import intset_ops, listpack_batch, listpack_ops
 from redoubt.data.storage.hash_table import Table
 from redoubt.data.storage.limits import Limits
-from redoubt.data.storage.sizes import size_of_bytes
 from redoubt.data.types.digest import OBJECT_SET, Digest
 from redoubt.data.types.element_table import ELEMENTS_AT_ONCE, PRESENT, ElementTable, names_in
 from redoubt.data.types.sampling import distinct_indexes
@@ -28,9 +27,11 @@ from redoubt.data.types.value import (
     INLINE_INTEGERS,
     INLINE_MAX,
     INLINE_MEMBERS,
+    NOT_INLINE,
     STRUCTURE_BYTES,
     SnapshotView,
     Structure,
+    size_of_packed,
 )
 
 FORM_INTEGERS: Final = 0
@@ -74,13 +75,15 @@ class MemberSet(Structure):
     def size_bytes(self) -> int:
         if self.table is not None:
             return STRUCTURE_BYTES + self.table.size_bytes()
-        length = len(self.packed)
-        return 1 + length if length <= INLINE_MAX else STRUCTURE_BYTES + size_of_bytes(self.packed)
+        return size_of_packed(len(self.packed))
 
-    def inlined(self) -> bytes:
+    def inline_kind(self) -> int:
         if self.table is not None or len(self.packed) > INLINE_MAX:
-            return b""
-        return (INLINE_INTEGERS if self.form == FORM_INTEGERS else INLINE_MEMBERS) + self.packed
+            return NOT_INLINE
+        return INLINE_INTEGERS if self.form == FORM_INTEGERS else INLINE_MEMBERS
+
+    def inline_content(self) -> bytes:
+        return self.packed
 
     def copy(self) -> Structure:
         clone = MemberSet(self.form, self.packed)

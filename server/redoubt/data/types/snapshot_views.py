@@ -39,7 +39,7 @@ class TableView(SnapshotView):
         """Save a bucket that is about to change."""
         if not self._is_done[position]:
             self._is_done[position] = 1
-            self._saved.append(self.copy_bucket(self._table.buckets[position]))
+            self._saved.append(self._table.buckets[position].shallow_copy())
             grown(self._saved)
             self.hold(self._bucket_bytes)
 
@@ -64,15 +64,7 @@ class TableView(SnapshotView):
             return None
         self._is_done[position] = 1
         self._position = position
-        return self.readable(self._table.buckets[position])
-
-    def copy_bucket(self, bucket: Bucket) -> Bucket:
-        """Return a copy of a bucket that later changes do not affect."""
-        return bucket.shallow_copy()
-
-    def readable(self, bucket: Bucket) -> Bucket:
-        """Return an unchanged bucket in the form that `next` yields."""
-        return bucket
+        return self._table.buckets[position]
 
 
 class SavedChunks:

@@ -1,8 +1,8 @@
-"""The sorted set type: a listpack while small, and a hash table with a score index once large.
+"""The sorted set type: a listpack while small, and a score index once large.
 
 Within zset-max-listpack-entries and zset-max-listpack-value, one listpack holds alternating members and
-scores, ordered by score and then by member. In a larger set, an `ElementTable` maps members to scores, and
-`redoubt.data.native.sorted_sets.score_index` orders the members. A large set never converts back.
+scores, ordered by score and then by member. A larger set is a `ScoreIndex` with a lookup
+(`redoubt.data.native.sorted_sets.score_index`), and never converts back.
 
 Source: Redis `src/t_zset.c`.
 """
@@ -16,25 +16,34 @@ from mypy_extensions import mypyc_attr
 
 from redoubt.data.encodings import listpack
 from redoubt.data.encodings.listpack import EMPTY
-from redoubt.data.native.buckets.prefetch import PREFETCH_MIN_TABLE_KEYS, prefetch_keys
 from redoubt.data.native.listpacks import listpack_ops
 from redoubt.data.native.sorted_sets import packed_scores
-from redoubt.data.native.sorted_sets.score_index import ScoreIndex, ScoreIndexBuilder
+from redoubt.data.native.sorted_sets.score_index import (
+    ScoreIndex,
+    ScoreIndexBuilder,
+    discard_member,
+    put_member,
+    rank_of_member,
+    scan_members,
+    score_of,
+)
 from redoubt.data.native.sorted_sets.zadd_outcome import ADDED, SAME, UPDATED
-from redoubt.data.storage.hash_table import RESERVED_AT_ONCE, Table
+from redoubt.data.storage.hash_table import SCAN_POSITIONS
 from redoubt.data.storage.limits import Limits
-from redoubt.data.storage.sizes import size_of_bytes
 from redoubt.data.types.digest import DIGESTED_AT_ONCE, OBJECT_SORTED_SET, Digest
-from redoubt.data.types.element_table import ELEMENTS_AT_ONCE, ElementTable
+from redoubt.data.types.element_table import ELEMENTS_AT_ONCE
 from redoubt.data.types.rank_view import RankView
-from redoubt.data.types.value import INLINE_MAX, INLINE_SORTED_SET, STRUCTURE_BYTES, SnapshotView, Structure
+from redoubt.data.types.value import (
+    INLINE_MAX,
+    INLINE_SORTED_SET,
+    NOT_INLINE,
+    STRUCTURE_BYTES,
+    SnapshotView,
+    Structure,
+    size_of_packed,
+)
 
 PAIR: Final = 2
-# Pops usually come in series, so prefetch the table entries of this many members at once.
-POPS_FETCHED: Final = 16
-
-# A member follows its score, so it is usually the last argument.
-LAST_ARGUMENT: Final = -1
 
 # Bound once, because compiled code would otherwise look up a kernel's attribute on every call.
 sorted_pairs: Final = packed_scores.sorted_pairs
@@ -48,14 +57,14 @@ _packed_ranks: Final = packed_scores.ranks_by_score
 _packed_remove: Final = packed_scores.remove
 _packed_reply: Final = packed_scores.reply
 _packed_score: Final = packed_scores.score_of
-_index_add: Final = ScoreIndex.add
 _index_at: Final = ScoreIndex.at
 _index_bytes: Final = ScoreIndex.size_bytes
-_index_move: Final = ScoreIndex.move
+_index_put: Final = put_member
+_index_score: Final = score_of
 _index_pop: Final = ScoreIndex.pop
-_index_rank: Final = ScoreIndex.rank_of
+_index_rank: Final = rank_of_member
 _index_ranks: Final = ScoreIndex.ranks_by_score
-_index_remove: Final = ScoreIndex.remove
+_index_remove: Final = discard_member
 _index_reply: Final = ScoreIndex.reply
 
 
@@ -74,11 +83,9 @@ class SortedSet(Structure):
     """A set of members ordered by score."""
 
     def __init__(self, packed: bytes = EMPTY) -> None:
-        # Used only while `table` is None.
+        # Used only while `score_index` is None.
         self.packed = packed
-        self.table: ElementTable | None = None
         self.score_index: ScoreIndex | None = None
-        self.pops = 0
         # Live snapshot views, which are notified of every added and removed entry.
         self.views: list[RankView] | None = None
 
@@ -86,34 +93,32 @@ class SortedSet(Structure):
         return b"zset"
 
     def encoding_name(self) -> bytes:
-        return b"listpack" if self.table is None else b"skiplist"
+        return b"listpack" if self.score_index is None else b"skiplist"
 
     def size_bytes(self) -> int:
-        if self.table is None:
-            length = len(self.packed)
-            return 1 + length if length <= INLINE_MAX else STRUCTURE_BYTES + size_of_bytes(self.packed)
-        assert self.score_index is not None
-        return STRUCTURE_BYTES + self.table.size_bytes() + _index_bytes(self.score_index)
+        if self.score_index is None:
+            return size_of_packed(len(self.packed))
+        return STRUCTURE_BYTES + _index_bytes(self.score_index)
 
-    def inlined(self) -> bytes:
-        if self.table is None and len(self.packed) <= INLINE_MAX:
-            return INLINE_SORTED_SET + self.packed
-        return b""
+    def inline_kind(self) -> int:
+        return (
+            INLINE_SORTED_SET if self.score_index is None and len(self.packed) <= INLINE_MAX else NOT_INLINE
+        )
+
+    def inline_content(self) -> bytes:
+        return self.packed
 
     def copy(self) -> SortedSet:
-        clone = SortedSet(self.packed)
-        if self.table is not None and self.score_index is not None:
-            count = self.score_index.count
-            clone.table = self.table.copy()
-            clone.score_index = ScoreIndex()
-            for first in range(0, count, ELEMENTS_AT_ONCE):
-                for member, score in self.slice(first, min(first + ELEMENTS_AT_ONCE, count)):
-                    _index_add(clone.score_index, score, member)
-        return clone
+        if self.score_index is None:
+            return SortedSet(self.packed)
+        builder = ScoreIndexBuilder()
+        for past in range(self.count(), 0, -ELEMENTS_AT_ONCE):
+            builder.extend(self.slice(max(past - ELEMENTS_AT_ONCE, 0), past)[::-1])
+        return indexed_set(builder.finish())
 
     def count(self) -> int:
         """Return the number of members."""
-        return listpack.length(self.packed) // PAIR if self.table is None else self.table.key_count
+        return listpack.length(self.packed) // PAIR if self.score_index is None else len(self.score_index)
 
     def free_some(self, pieces: int) -> bool:
         return self.score_index is not None and self.score_index.free_rows(pieces)
@@ -140,12 +145,6 @@ class SortedSet(Structure):
     def close_view(self, view: SnapshotView) -> None:
         self.views = [other for other in self.views or [] if other is not view] or None
 
-    def element_table(self) -> Table | None:
-        return self.table
-
-    def element_argument(self) -> int:
-        return LAST_ARGUMENT
-
     # Members.
 
     def has(self, member: bytes) -> bool:
@@ -159,38 +158,24 @@ class SortedSet(Structure):
 
     def find_score(self, member: bytes) -> float | None:
         """Return the score of a member, or None."""
-        if self.table is not None:
-            return self.table.score(member)
+        if self.score_index is not None:
+            return _index_score(self.score_index, member)
         return _packed_score(self.packed, member)
 
     def put(self, member: bytes, score: float, limits: Limits) -> int:
         """Set the score of a member. Return SAME, ADDED or UPDATED."""
-        if self.table is None:
+        if self.score_index is None:
             done = _packed_put(self.packed, member, score, limits.zset_members, limits.zset_bytes)
             if done is not None:
                 outcome, self.packed = done
                 return outcome
             self.unpack()
-        assert self.table is not None
-        return self._put_in_table(member, score, self.table.score(member))
-
-    def replace(self, member: bytes, score: float, old: float | None, limits: Limits) -> int:
-        """Like `put`, for a caller that has the result of `find_score`."""
-        if self.table is None:
-            return self.put(member, score, limits)
-        return self._put_in_table(member, score, old)
-
-    def _put_in_table(self, member: bytes, score: float, old: float | None) -> int:
-        table, score_index = self.table, self.score_index
-        assert table is not None and score_index is not None
-        if old is None:
-            _index_add(score_index, score, member)
-        elif old == score:
-            return SAME
-        else:
-            _index_move(score_index, old, score, member)
+        assert self.score_index is not None
+        old = _index_put(self.score_index, member, score)
+        if old is not None:
+            if old == score:
+                return SAME
             self._notify_removed(member, old)
-        table.put(member, score)
         if self.views is not None:
             for view in self.views:
                 view.added(member, score)
@@ -198,17 +183,14 @@ class SortedSet(Structure):
 
     def remove(self, member: bytes) -> bool:
         """Remove a member and return whether it existed."""
-        if self.table is None:
+        if self.score_index is None:
             before = self.packed
             self.packed = _packed_remove(before, member)
             return self.packed is not before
-        old = self.table.score(member)
-        if old is None:
-            return False
-        assert self.score_index is not None
-        _index_remove(self.score_index, old, member)
-        self._notify_removed(member, old)
-        return self.table.remove(member)
+        old = _index_remove(self.score_index, member)
+        if old is not None:
+            self._notify_removed(member, old)
+        return old is not None
 
     def _notify_removed(self, member: bytes, score: float) -> None:
         if self.views is not None:
@@ -217,29 +199,23 @@ class SortedSet(Structure):
 
     def remove_ranks(self, first: int, past: int) -> None:
         """Remove the ranks [first, past), which must be within the set and not empty."""
-        if self.score_index is None or self.table is None:
+        if self.score_index is None:
             self.packed = _packed_cut(self.packed, first, past)
             return
         while past > first:
             start = max(first, past - ELEMENTS_AT_ONCE)
             for member, score in self.score_index.cut(start, past):
-                self.table.remove(member)
                 self._notify_removed(member, score)
             past = start
 
     def pop(self, is_lowest: bool) -> tuple[bytes, float]:
         """Remove and return the member with the lowest or highest score. The set must not be empty."""
-        table, score_index = self.table, self.score_index
-        if table is None or score_index is None:
+        if self.score_index is None:
             rank = 0 if is_lowest else self.count() - 1
             pair = self.at(rank)
             self.remove_ranks(rank, rank + 1)
             return pair
-        self.pops += 1
-        if self.pops % POPS_FETCHED == 0 and table.key_count >= PREFETCH_MIN_TABLE_KEYS:
-            prefetch_keys([table], score_index.peek_members(POPS_FETCHED, is_lowest), 0, 1)
-        pair = _index_pop(score_index, is_lowest)
-        table.remove(pair[0])
+        pair = _index_pop(self.score_index, is_lowest)
         self._notify_removed(pair[0], pair[1])
         return pair
 
@@ -253,10 +229,9 @@ class SortedSet(Structure):
 
     def scan(self, cursor: int, count: int) -> tuple[int, list[tuple[bytes, float]]]:
         """Return the next cursor (0 at the end) and a batch of pairs. A listpack is returned whole."""
-        if self.table is None:
+        if self.score_index is None:
             return 0, self.slice(0, self.count())
-        cursor, members = self.table.scan_some(cursor, count)
-        return cursor, [(member, self.score_of(member)) for member in members]
+        return scan_members(self.score_index, cursor % SCAN_POSITIONS, min(count, SCAN_POSITIONS))
 
     # Ranks, in ascending score order.
 
@@ -270,8 +245,7 @@ class SortedSet(Structure):
         """Return the rank of a member, or -1."""
         if self.score_index is None:
             return _packed_rank(self.packed, member)
-        score = self.find_score(member)
-        return -1 if score is None else _index_rank(self.score_index, score, member)
+        return _index_rank(self.score_index, member)
 
     def slice(self, first: int, past: int) -> list[tuple[bytes, float]]:
         """Return the members and scores of the ranks [first, past), which must be within the set."""
@@ -333,53 +307,23 @@ class SortedSet(Structure):
     # Encodings.
 
     def unpack(self) -> None:
-        """Convert the set to a table with a score index. Idempotent."""
-        if self.table is not None:
-            return
-        self.fill_table(self.slice(0, self.count()))
-
-    def fill_table(self, ordered: list[tuple[bytes, float]]) -> None:
-        """Replace the listpack with a table and a score index of sorted pairs."""
-        table = ElementTable(is_indexed=True)
-        table.fill_scores(ordered)
-        score_index = ScoreIndex()
-        score_index.build(ordered)
-        self.table = table
-        self.score_index = score_index
-        self.packed = EMPTY
+        """Convert the set to a score index. Idempotent."""
+        if self.score_index is None:
+            self.score_index = _index_of(self.slice(0, self.count()))
+            self.packed = EMPTY
 
 
-class SortedSetBuilder:
-    """Builds a large sorted set while loading. It is fastest for descending scores, as Redis writes them."""
+def indexed_set(index: ScoreIndex) -> SortedSet:
+    """Return the sorted set of an index that has a lookup."""
+    made = SortedSet()
+    made.score_index = index
+    return made
 
-    def __init__(self, count: int) -> None:
-        self._table = ElementTable(is_indexed=True)
-        self._count = count
-        self._entries = ScoreIndexBuilder()
 
-    def add(self, member: bytes, score: float) -> bool:
-        """Add a member and return whether it is new."""
-        self._table.expect(self._count - self._table.key_count)
-        self._entries.add(score, member)
-        return self._table.put(member, score)
-
-    def batch_count(self) -> int:
-        """Return how many members may follow before the table must reserve buckets again."""
-        added = self._table.key_count
-        return min(self._count - added, RESERVED_AT_ONCE - added % RESERVED_AT_ONCE)
-
-    def add_short(self, pairs: list[tuple[bytes, float]]) -> int:
-        """Add a batch of members of under 64 bytes. Return their number up to the first duplicate."""
-        self._table.expect(self._count - self._table.key_count)
-        self._entries.extend(pairs)
-        return self._table.add_short_scores(pairs)
-
-    def finish(self) -> SortedSet:
-        """Return the finished sorted set. Do not call `add` afterwards."""
-        made = SortedSet()
-        made.table = self._table
-        made.score_index = self._entries.finish()
-        return made
+def _index_of(ordered: list[tuple[bytes, float]]) -> ScoreIndex:
+    builder = ScoreIndexBuilder()
+    builder.extend(ordered[::-1])
+    return builder.finish()
 
 
 def sorted_set_of(pairs: list[tuple[bytes, float]], limits: Limits) -> SortedSet:
@@ -389,11 +333,7 @@ def sorted_set_of(pairs: list[tuple[bytes, float]], limits: Limits) -> SortedSet
     """
     ordered = sorted_pairs(pairs)
     packed = _packed_build(ordered, limits.zset_bytes) if len(ordered) <= limits.zset_members else None
-    if packed is not None:
-        return SortedSet(packed)
-    made = SortedSet()
-    made.fill_table(ordered)
-    return made
+    return indexed_set(_index_of(ordered)) if packed is None else SortedSet(packed)
 
 
 def is_valid_sorted_set(packed: bytes, is_deep: bool = True) -> bool:

@@ -27,7 +27,7 @@ READ_UNKNOWN: Final = -1
 GROUP_BYTES: Final = 700
 CONSUMER_BYTES: Final = 600
 # The ID, the `Pending` object and their slots in both maps (measured).
-PENDING_BYTES: Final = 140 if PACKED else 170
+PENDING_BYTES: Final = 132 if PACKED else 170
 # A time key and its slots in a map.
 TIME_KEY_BYTES: Final = 80
 _ID_BITS: Final = 8 * ID_BYTES
@@ -197,22 +197,24 @@ class Group:
         pending = Pending(_NO_OWNER, max(delivered_ms, 0), saturated(deliveries))
         return self.pending.put(entry_id, pending) is None
 
-    def load_owner(self, entry_id: int, consumer: Consumer | None) -> bool:
-        """Assign a loaded entry to its consumer, or release the entry if there is no consumer.
+    def load_owner(self, ids: list[int], consumer: Consumer | None) -> bool:
+        """Assign loaded entries to their consumer, or release the entries if there is no consumer.
 
-        Return False unless the entry is pending and unassigned.
+        Return False unless all entries are pending and unassigned.
         """
-        kept_id, pending = self.pending.find(entry_id)
-        if pending is None or pending.owner is not _NO_OWNER:
-            return False
-        if consumer is None:
-            pending.owner = b""
-            pending.delivered_ms = self._next_release()
-            self._add_released(entry_id, pending)
-        else:
-            pending.owner = consumer.name
-            consumer.pending.put(kept_id, pending)
-        return True
+        found = self.pending.find_all(ids)
+        for at in range(len(found)):
+            pending = found[at]
+            if pending.owner is not _NO_OWNER:
+                return False
+            if consumer is None:
+                pending.owner = b""
+                pending.delivered_ms = self._next_release()
+                self._add_released(ids[at], pending)
+            else:
+                pending.owner = consumer.name
+                consumer.pending.put(ids[at], pending)
+        return len(found) == len(ids)
 
     def copy(self, group_sizes: GroupSizes) -> Group:
         """Return an independent copy that is accounted in another stream's `group_sizes`."""

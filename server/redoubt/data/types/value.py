@@ -18,26 +18,33 @@ from mypy_extensions import mypyc_attr
 
 from redoubt.data.encodings.integers import INTEGER_MAX, parse_integer
 from redoubt.data.native.buckets import entries
-from redoubt.data.native.memory.object_sizes import FLOAT_BYTES, INTEGER_BYTES
+from redoubt.data.native.memory.object_sizes import FLOAT_BYTES, INTEGER_BYTES, size_of_length
 from redoubt.data.native.memory.page_release import with_capacity
 from redoubt.data.native.strings.text_buffer import read_range, write_range
 from redoubt.data.storage.compression import CompressedText
 from redoubt.data.storage.hash_table import Table
-from redoubt.data.storage.sizes import PACKED, PACKED_NUMBER_BYTES, size_of_text
+from redoubt.data.storage.sizes import PACKED, PACKED_NUMBER_BYTES, SHORT_MAX, size_of_text
 from redoubt.data.types.digest import OBJECT_STRING, Digest
 from redoubt.resp.doubles import integer_text
 
 # The header and attributes of a structure object. The interpreted build adds a GC header.
 STRUCTURE_BYTES: Final = 80 if __file__.endswith((".py", ".pyc")) else 64
-# A listpack or intset up to this length is stored inline in its bucket, in the compiled build only.
-INLINE_MAX: Final = int(entries.SHORT_MAX) - 1
+# A listpack or intset up to this length is stored inline, in the compiled build only.
+INLINE_MAX: Final = int(entries.INLINE_MAX)
+# Each change copies an inline string twice. Above this length, the objects of a `GrowableText` add under 14%.
+INLINE_TEXT_MAX: Final = min(INLINE_MAX, 1024)
 # The type bytes of the inline forms. See `redoubt.data.types.inline`.
-INLINE_HASH: Final = b"h"
-INLINE_SORTED_SET: Final = b"z"
-INLINE_LIST: Final = b"l"
-INLINE_INTEGERS: Final = b"i"
-INLINE_MEMBERS: Final = b"s"
-INLINE_JSON: Final = b"j"
+NOT_INLINE: Final = 0
+INLINE_HASH: Final = ord("h")
+INLINE_PACKED_TABLE: Final = ord("t")
+INLINE_TIMED_HASH: Final = ord("H")
+INLINE_TIMED_TABLE: Final = ord("T")
+INLINE_SORTED_SET: Final = ord("z")
+INLINE_LIST: Final = ord("l")
+INLINE_INTEGERS: Final = ord("i")
+INLINE_MEMBERS: Final = ord("s")
+INLINE_JSON: Final = ord("j")
+INLINE_GROWABLE: Final = ord("g")
 
 # The copy-on-write unit of a growable string. A shorter string is copied whole for a snapshot.
 PAGE_BYTES: Final = 4096
@@ -107,7 +114,7 @@ class Structure:
     def free_some(self, pieces: int) -> bool:
         """Free this many pieces of a discarded value. Return whether more remain.
 
-        The lazy-free queue frees the `element_table` and the `side_index` itself.
+        The lazy-free queue frees the `element_table` itself.
         """
         raise AssertionError
 
@@ -122,24 +129,20 @@ class Structure:
         """Return the hash table of the elements, if there is one, for prefetching and lazy freeing."""
         return None
 
-    def element_argument(self) -> int:
-        """Return the argument of a typical command that is a key of the `element_table`."""
-        return ELEMENT_ARGUMENT
-
-    def side_index(self) -> Structure | None:
-        """Return a structure that the value keeps beside its elements and that is freed with the value."""
-        return None
-
     def may_hold_compressed(self) -> bool:
         """Return whether elements may be compressed, so that `size_bytes` understates their length."""
         return False
 
-    def inlined(self) -> bytes:
-        """Return the bytes to store in the bucket instead of this object, or nothing to store the object.
+    def inline_kind(self) -> int:
+        """Return the type byte if the bucket stores `inline_content` instead of this object.
 
-        `size_bytes` must equal the length of a non-empty result.
+        `size_bytes` must then equal `size_of_packed` for the length of that content.
         """
-        return b""
+        return NOT_INLINE
+
+    def inline_content(self) -> bytes:
+        """Return the bytes from which `redoubt.data.types.inline` recreates the value."""
+        raise AssertionError
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
@@ -226,8 +229,13 @@ class GrowableText:
         """Return a copy of the whole string, O(n)."""
         return bytes(self.buffer)
 
+    def inline_kind(self) -> int:
+        return INLINE_GROWABLE if len(self.buffer) <= INLINE_TEXT_MAX else NOT_INLINE
+
     def size_bytes(self) -> int:
         """Return the allocated size, including spare capacity."""
+        if self.inline_kind():
+            return size_of_packed(len(self.buffer))
         return 80 + _allocated_bytes(self.buffer)
 
 
@@ -297,6 +305,18 @@ def size_of(value: Value | float) -> int:
     if isinstance(value, float):
         return PACKED_NUMBER_BYTES if PACKED else FLOAT_BYTES
     return value.size_bytes()
+
+
+def size_of_packed(length: int) -> int:
+    """Return the size of a value that consists of one listpack, intset or text of this length."""
+    if length < SHORT_MAX:
+        return 1 + length
+    return size_of_length(length) + (0 if length <= INLINE_MAX else STRUCTURE_BYTES)
+
+
+def is_inline(value: Value) -> bool:
+    """Return whether each lookup of the value creates a temporary object."""
+    return isinstance(value, (Structure, GrowableText)) and value.inline_kind() != NOT_INLINE
 
 
 def copy_of(value: Value) -> Value:

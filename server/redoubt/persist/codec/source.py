@@ -13,11 +13,17 @@ Source: the length and string encodings in Redis `src/rdb.c`.
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Any, Final
 
 from redoubt.data.encodings.back_lengths import forms_in, has_disputed_entry, in_long_form
 from redoubt.data.encodings.listpack import EMPTY
-from redoubt.data.native.strings.string_loader import StringLoader, decompressed, double_at, integer_at
+from redoubt.data.native.strings.string_loader import (
+    StringLoader,
+    decompressed,
+    double_at,
+    integer_at,
+    read_records,
+)
 from redoubt.data.storage.limits import Limits
 from redoubt.persist.codec.checksum import crc64
 from redoubt.persist.codec.constants import (
@@ -29,7 +35,6 @@ from redoubt.persist.codec.constants import (
     EmptyValue,
     UnsupportedValue,
 )
-from redoubt.persist.codec.rdb_batches import read_scores
 
 # Keeps the reader from waiting for a terabyte after a corrupt length. Matches Redis's proto-max-bulk-len.
 TEXT_BYTES_MAX: Final = 512 * 1024 * 1024
@@ -40,11 +45,14 @@ WHOLE_BYTES_MAX: Final = 128 * 1024
 PLAIN_PORTION_BYTES: Final = 128 * 1024
 PACKED_PORTION_BYTES: Final = 4096
 NO_PAUSE: Final = 1 << 60
+# The CPU can prefetch the buckets for this many elements at once.
+RECORDS_MAX: Final = 32
 
 # Bound once, because compiled code would otherwise look up these functions on every call.
 _decompressed: Final = decompressed
 _integer_at: Final = integer_at
 _double_at: Final = double_at
+_read_records: Final = read_records
 
 
 class Underrun(Exception):
@@ -241,12 +249,22 @@ class RdbSource:
         """Read a little-endian binary double."""
         return _double_at(self._buffer, self._skip(8))
 
-    def short_scores(self, count_max: int) -> list[tuple[bytes, float]]:
-        """Read members of under 64 bytes with their binary scores, up to the first other input."""
-        pairs: list[tuple[bytes, float]] = []
-        if self._at < len(self._buffer) and self._buffer[self._at] < 0x40:
-            self._at = read_scores(self._buffer, self._at, count_max, pairs)
-        return pairs
+    def records(self, layout: bytes, count_max: int) -> list[Any]:
+        """Read at least one record, and return all items in one list. `read_records` explains `layout`."""
+        items: list[Any] = []
+        self._at = _read_records(self._buffer, self._at, layout, min(count_max, RECORDS_MAX), items)
+        return items or [self._item(letter) for letter in layout.decode()]
+
+    def _item(self, letter: str) -> object:
+        if letter == "s":
+            return self.text()
+        if letter == "l":
+            return self.length()
+        if letter == "i":
+            return int.from_bytes(self.take(16), "big")
+        if letter == "t":
+            return self.time_ms()
+        return self.double()
 
     def length(self) -> int:
         """Read a length. The integer and LZF string encodings raise CorruptFile."""

@@ -29,6 +29,8 @@ COPIED_PER_WORK: Final = 8
 COPIED_BYTES: Final = STEP_WORK * COPIED_PER_WORK
 # LZF adds one byte per 32 to incompressible input, and needs a few spare bytes.
 _LZF_ROOM: Final = STEP_WORK + STEP_WORK // 16
+# Bound once, because compiled code would otherwise look up a kernel's attribute on every call.
+_encoded_texts: Final = encoded_texts
 
 # Returns the bytes in the range [first, past), truncated at the end of the string.
 Slicer = Callable[[int, int], bytes]
@@ -50,6 +52,8 @@ class Steps:
         self.packed_bytes_max = 0
         # Whether a long, uncompressed string is appended itself, instead of in slices.
         self.shares_strings = False
+        # Whether strings use the faster compressor of `rdb_batches`. DUMP has the same bytes as in Redis.
+        self.is_for_file = False
         self._work = 0
         self._long = b""
 
@@ -59,7 +63,11 @@ class Steps:
         if length > STEP_WORK:
             self._long = text
             return True
-        write_text(text, self.is_compressed, self.out)
+        encoded = _encoded_texts([text], True) if self.is_for_file and self.is_compressed else None
+        if encoded is None:
+            write_text(text, self.is_compressed, self.out)
+        else:
+            self.out.append(encoded)
         return self.add_work(ELEMENT_WORK + (length if self.is_compressed else length // COPIED_PER_WORK))
 
     def texts(self, texts: list[bytes]) -> Iterator[None]:
@@ -69,10 +77,13 @@ class Steps:
             for text in texts:
                 if self.text(text):
                     yield from self.pause()
-        else:
-            self.out.append(batch)
-            if self.add_work(ELEMENT_WORK * len(texts) + len(batch)):
-                yield from self.pause()
+        elif self.batch(batch, len(texts)):
+            yield from self.pause()
+
+    def batch(self, encoded: bytes, count: int) -> bool:
+        """Append `count` encoded strings. Return whether the caller must run `pause`."""
+        self.out.append(encoded)
+        return self.add_work(ELEMENT_WORK * count + len(encoded))
 
     def add_work(self, work: int) -> bool:
         """Count other work. Return whether the caller must run `pause`."""

@@ -39,6 +39,7 @@ def without_field_ttls(value: Value) -> Value:
         return value
     plain = Hash(value.packed)
     plain.table = value.table
+    plain.is_packed_table = value.is_packed_table
     return plain
 
 
@@ -46,10 +47,9 @@ def field_ttl_commands(key: bytes, value: Value) -> Iterator[list[bytes]]:
     """Yield the commands that set the field TTLs of a hash. As one list, they would outgrow the hash."""
     if not isinstance(value, Hash) or value.deadlines is None:
         return
-    names = value.deadlines.names
-    for first in range(0, names.count(), FIELDS_PER_COMMAND):
+    for first in range(0, value.count(), FIELDS_PER_COMMAND):
         fields_by_time: dict[int, list[bytes]] = {}
-        for field, score in names.slice(first, min(first + FIELDS_PER_COMMAND, names.count())):
-            fields_by_time.setdefault(int(score), []).append(field)
+        for due_ms, field in value.timed_fields(first, first + FIELDS_PER_COMMAND):
+            fields_by_time.setdefault(due_ms, []).append(field)
         for due_ms, fields in fields_by_time.items():
             yield [b"HPEXPIREAT", key, b"%d" % due_ms, b"FIELDS", b"%d" % len(fields), *fields]

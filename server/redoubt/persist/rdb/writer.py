@@ -33,9 +33,11 @@ from redoubt.persist.codec.constants import (
     OP_RESIZE,
     OP_SELECT,
     TYPE_ARRAY,
+    TYPE_HASH,
     TYPE_HASH_TIMES,
     TYPE_MODULE,
     VALKEY_VERSION_MIN,
+    VERSION_FIELD_TIMES,
     VERSION_WRITTEN,
 )
 from redoubt.persist.codec.encoding import write_length, write_text
@@ -51,6 +53,8 @@ log = logging.getLogger("redoubt")
 NO_DATABASE: Final = -1
 # From this length on, an accurate work estimate is worth a second call of `looks_random`.
 ASKED_BYTES_MIN: Final = 4096
+# From this size on, the faster compressor of `Steps` outweighs the cost of a view.
+STEPPED_BYTES_MIN: Final = 768
 # An export logs at most this many keys that its reader may be unable to load, and this much of each name.
 WARNINGS_MAX: Final = 10
 LOGGED_KEY_BYTES_MAX: Final = 100
@@ -149,7 +153,14 @@ class RdbWriter:
 
     def small_keys(self, keyspace: Keyspace, bucket: Bucket) -> list[Item]:
         """Write the keys of a bucket that take little time, and return the other keys."""
-        return write_small_keys(bucket.values, keyspace.tracking.policy, self.is_compressed, self._out)
+        # The first hash with field TTLs takes the general path, which records the version that it needs.
+        has_ttls = (
+            min(self.version_met, self.rdb_format.version_max) >= VERSION_FIELD_TIMES
+            and not self.rdb_format.is_valkey
+        )
+        return write_small_keys(
+            bucket.values, keyspace.tracking.policy, self.is_compressed, has_ttls, self._out
+        )
 
     def entry(self, key: bytes, value: Value, expires_ms: int, idle_s: int = -1, frequency: int = -1) -> None:
         """Write a key and its value.
@@ -160,7 +171,7 @@ class RdbWriter:
         value_type = type_of(value)
         type_byte = value_type.type_byte(value)
         is_newer = type_byte >= TYPE_HASH_TIMES and self._meet(type_byte) > self.rdb_format.version_max
-        if is_newer or (self.is_export and (type_byte == TYPE_MODULE or isinstance(value, Stream))):
+        if is_newer or self._needs_steps(value, type_byte):
             view = snapshot_view_of(value)
             for _ in self.entry_in_steps(Entry(key, expires_ms, idle_s, frequency), view):
                 pass
@@ -176,12 +187,21 @@ class RdbWriter:
         else:
             self._out.append(encoded)
 
+    def _needs_steps(self, value: Value, type_byte: int) -> bool:
+        if not isinstance(value, Structure):
+            return False
+        if type_byte == TYPE_MODULE or (self.is_export and isinstance(value, Stream)):
+            return self.is_export
+        # The size of a hash table depends on value-compression, and the compressor must not.
+        return type_byte in (TYPE_HASH, TYPE_HASH_TIMES) or value.size_bytes() >= STEPPED_BYTES_MIN
+
     def entry_in_steps(self, entry: Entry, view: SnapshotView) -> Iterator[None]:
         """Write a key from a snapshot view. The caller may take the output between steps."""
         value_type = type_of(view.value)
         self._meet(value_type.view_type_byte(view))
         steps = Steps(self.is_compressed, self._out)
         steps.packed_bytes_max = self.packed_bytes_max
+        steps.is_for_file = True
         type_byte = value_type.adapt(view, self.rdb_format, steps)
         self._head(entry.key, type_byte, entry.expires_ms, entry.idle_s, entry.frequency)
         work = _key_and_value(entry.key, view, steps)

@@ -14,7 +14,8 @@ from collections.abc import Iterator
 from redoubt.command_table.type_catalog import HASH_INFO
 from redoubt.data.encodings import listpack
 from redoubt.data.encodings.back_lengths import has_disputed_entry
-from redoubt.data.keyspace.snapshot_cursor import bucket_items
+from redoubt.data.keyspace.snapshot_cursor import Item, bucket_items
+from redoubt.data.native.listpacks.field_times import joined
 from redoubt.data.types.hash import PAIR, Hash, HashView, is_valid_hash
 from redoubt.data.types.string import string_bytes
 from redoubt.data.types.value import SnapshotView, Value
@@ -32,20 +33,17 @@ from redoubt.persist.codec.constants import (
     VERSION_WRITTEN,
 )
 from redoubt.persist.codec.encoding import write_length, write_text
+from redoubt.persist.codec.rdb_batches import encoded_elements
 from redoubt.persist.codec.source import RdbSource
 from redoubt.persist.codec.steps import Steps
 from redoubt.persist.codec.ziplist import read_ziplist, zipmap_texts
+from redoubt.persist.value_types.hash_table_reader import HashTableReader
 from redoubt.persist.value_types.hash_ttl import (
-    DUE_ELEMENTS,
     OldPackedTimedHashReader,
-    OldTimedHashReader,
     PackedTimedHashReader,
-    TimedHashReader,
-    put_loaded,
     write_due,
     write_earliest,
     write_for_valkey,
-    write_pack_with_times,
 )
 from redoubt.persist.value_types.interface import ValueReader, ValueType, batched_commands
 
@@ -58,10 +56,10 @@ class HashType(ValueType):
 
     def readers(self) -> dict[int, ValueReader]:
         return {
-            TYPE_HASH: HashReader(),
+            TYPE_HASH: HashTableReader(TYPE_HASH),
             TYPE_HASH_LISTPACK: PackedHashReader(),
-            TYPE_HASH_TIMES: TimedHashReader(),
-            TYPE_HASH_TIMES_OLD: OldTimedHashReader(),
+            TYPE_HASH_TIMES: HashTableReader(TYPE_HASH_TIMES),
+            TYPE_HASH_TIMES_OLD: HashTableReader(TYPE_HASH_TIMES_OLD),
             TYPE_HASH_LISTPACK_TIMES: PackedTimedHashReader(),
             TYPE_HASH_LISTPACK_TIMES_OLD: OldPackedTimedHashReader(),
             TYPE_HASH_ZIPLIST: ZiplistHashReader(),
@@ -78,9 +76,8 @@ class HashType(ValueType):
     def unpacked_count(self, value: Value) -> int:
         """Count the fields and values, unless a listpack is written unchanged. TTLs add extra work."""
         assert isinstance(value, Hash)
-        if value.next_due_ms():
-            return (PAIR + DUE_ELEMENTS) * value.count()
-        return 0 if value.is_listpack() else PAIR * value.count()
+        timed = value.count() if value.next_due_ms() else 0
+        return timed + (0 if value.is_listpack() else PAIR * value.count())
 
     def write(self, value: Value, is_compressed: bool, out: list[bytes]) -> None:
         assert isinstance(value, Hash)
@@ -116,25 +113,23 @@ class HashType(ValueType):
             return
         if not isinstance(view, HashView):
             assert isinstance(view.value, Hash)
-            if view.value.is_packed_table or has_disputed_entry(view.value.packed):
-                yield from self.write_in_steps(_unpacked_view(view.value), steps)
-            elif view.value.next_due_ms():
-                write_pack_with_times(view.value, steps.is_compressed, steps.out)
-            elif steps.text(view.value.packed):
-                yield from steps.pause()
+            yield from _write_listpack(view.value, steps)
             return
         earliest_ms = view.earliest_ms
         if earliest_ms:
             write_earliest(earliest_ms, steps.out)
         write_length(view.count, steps.out)
         while (bucket := view.next()) is not None:
-            for field, stored, due_ms in bucket_items(bucket):
-                if earliest_ms:
-                    write_due(due_ms, earliest_ms, steps)
-                if steps.text(field):
+            batch = (
+                encoded_elements(bucket.values, True, earliest_ms, steps.is_compressed)
+                if steps.is_for_file
+                else None
+            )
+            if batch is not None:
+                if steps.batch(batch, PAIR * len(bucket.values)):
                     yield from steps.pause()
-                if steps.text(string_bytes(stored)):
-                    yield from steps.pause()
+                continue
+            yield from _write_fields(bucket_items(bucket), earliest_ms, steps)
 
     def rdb_version(self, value: Value) -> int:
         assert isinstance(value, Hash)
@@ -147,7 +142,7 @@ class HashType(ValueType):
             return
         value = view.value
         assert isinstance(value, Hash)
-        yield from _commands(key, [(field, text, value.due_ms(field)) for field, text in value.pairs()])
+        yield from _commands(key, _items_of(value))
 
     def comparable_parts(self, value: Value, now_ms: int) -> dict[str, object]:
         assert isinstance(value, Hash)
@@ -165,12 +160,31 @@ class HashType(ValueType):
         return hash((self.info.name, frozenset(pairs)))
 
 
-def _unpacked_view(value: Hash) -> SnapshotView:
-    """Return a view of a copy as a table, for a packed table or a listpack that some servers misread."""
-    clone = value.copy()
-    assert isinstance(clone, Hash)
-    clone.unpack()
-    return clone.snapshot_view()
+def _write_listpack(value: Hash, steps: Steps) -> Iterator[None]:
+    """Write a listpack. A packed table, or a listpack that some servers misread, is written as a table."""
+    earliest_ms = value.next_due_ms()
+    if earliest_ms:
+        write_earliest(earliest_ms, steps.out)
+    if value.is_listpack() and not has_disputed_entry(value.packed):
+        if steps.text(joined(value.packed, value.times()) if earliest_ms else value.packed):
+            yield from steps.pause()
+        return
+    write_length(value.count(), steps.out)
+    yield from _write_fields(_items_of(value), earliest_ms, steps)
+
+
+def _write_fields(items: list[Item], earliest_ms: int, steps: Steps) -> Iterator[None]:
+    for field, stored, due_ms in items:
+        if earliest_ms:
+            write_due(due_ms, earliest_ms, steps)
+        if steps.text(field):
+            yield from steps.pause()
+        if steps.text(string_bytes(stored)):
+            yield from steps.pause()
+
+
+def _items_of(value: Hash) -> list[Item]:
+    return [(field, text, value.due_ms(field)) for field, text in value.pairs()]
 
 
 def _write_for_valkey(view: SnapshotView, steps: Steps) -> Iterator[None]:
@@ -182,7 +196,7 @@ def _write_for_valkey(view: SnapshotView, steps: Steps) -> Iterator[None]:
     value = view.value
     assert isinstance(value, Hash)
     write_length(value.count(), steps.out)
-    yield from write_for_valkey([(field, text, value.due_ms(field)) for field, text in value.pairs()], steps)
+    yield from write_for_valkey(_items_of(value), steps)
 
 
 class PackedHashReader(ValueReader):
@@ -221,38 +235,6 @@ def _hash_of(source: RdbSource, words: list[bytes] | None, expected: str) -> Val
     if len(words) > limits.hash_fields * PAIR or max([len(word) for word in words]) > limits.hash_bytes:
         value.unpack()
     return value
-
-
-class HashReader(ValueReader):
-    """Reads the table format, and commits after each pair."""
-
-    def __init__(self) -> None:
-        self._hash = Hash()
-        self._left = -1
-
-    def begin(self) -> ValueReader:
-        return HashReader()
-
-    def unfinished(self) -> Value | None:
-        return self._hash
-
-    def read(self, source: RdbSource) -> Value:
-        if self._left < 0:
-            self._left = source.element_count()
-            if self._left > source.limits.hash_fields:
-                self._hash.unpack()
-            source.commit()
-        value = self._hash
-        table = value.table
-        while self._left:
-            if table is not None:
-                table.expect(self._left)
-            field = source.text()
-            text = source.text()
-            put_loaded(source, value, field, text)
-            self._left -= 1
-            source.commit()
-        return value
 
 
 def _commands(key: bytes, fields: list[tuple[bytes, Value, int]]) -> Iterator[list[bytes]]:

@@ -19,6 +19,7 @@ from redoubt.data.types.snapshot_views import TableView
 from redoubt.data.types.value import SnapshotView, Value
 from redoubt.persist.codec.constants import TYPE_SET, TYPE_SET_INTSET, TYPE_SET_LISTPACK
 from redoubt.persist.codec.encoding import write_length, write_text
+from redoubt.persist.codec.rdb_batches import encoded_elements
 from redoubt.persist.codec.source import RdbSource
 from redoubt.persist.codec.steps import Steps
 from redoubt.persist.value_types.interface import ValueReader, ValueType, batched_commands
@@ -53,11 +54,19 @@ class SetType(ValueType):
 
     def write_in_steps(self, view: SnapshotView, steps: Steps) -> Iterator[None]:
         if not isinstance(view, TableView):
-            self.write(view.value, steps.is_compressed, steps.out)
+            assert isinstance(view.value, MemberSet)
+            if not steps.is_for_file or view.value.form != FORM_INTEGERS:
+                self.write(view.value, steps.is_compressed, steps.out)
+            elif steps.text(view.value.packed):
+                yield from steps.pause()
             return
         write_length(view.count, steps.out)
         while (bucket := view.next()) is not None:
-            yield from steps.texts(list(bucket.values))
+            batch = encoded_elements(bucket.values, False, 0, steps.is_compressed)
+            if batch is None:
+                yield from steps.texts(list(bucket.values))
+            elif steps.batch(batch, len(bucket.values)):
+                yield from steps.pause()
 
     def rewrite_commands(self, key: bytes, view: SnapshotView) -> Iterator[list[bytes]]:
         if isinstance(view, TableView):
@@ -114,7 +123,7 @@ def _is_valid_set(packed: bytes, is_deep: bool) -> bool:
 
 
 class SetReader(ValueReader):
-    """Reads members one at a time. A small set is built in bulk at the end."""
+    """Reads members in batches. A small set is built in bulk at the end."""
 
     def __init__(self) -> None:
         self._set = MemberSet()
@@ -135,14 +144,16 @@ class SetReader(ValueReader):
             source.commit()
         table = self._set.table
         while self._left:
-            if table is not None:
-                table.expect(self._left)
-            member = source.text()
+            members: list[bytes] = source.records(b"s", self._left)
             if table is None:
-                self._members.append(member)
-            elif not table.put(member, PRESENT):
-                raise source.corrupt("each member once", f"{member!r} twice")
-            self._left -= 1
+                self._members += members
+            else:
+                table.prefetch(members, 0, 1)
+                for at in range(len(members)):
+                    table.expect(self._left - at)
+                    if not table.put(members[at], PRESENT):
+                        raise source.corrupt("each member once", f"{members[at]!r} twice")
+            self._left -= len(members)
             source.commit()
         if table is None and not self._set.fill(self._members, source.limits):
             raise source.corrupt("each member once", "a duplicate")

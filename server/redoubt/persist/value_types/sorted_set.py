@@ -10,17 +10,18 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Iterator
-from math import inf
-from typing import Final
+from math import inf, isnan
+from typing import Any, Final
 
 from redoubt.command_table.type_catalog import SORTED_SET_INFO
 from redoubt.data.encodings import listpack
 from redoubt.data.encodings.back_lengths import has_disputed_entry
+from redoubt.data.native.sorted_sets.score_index import ScoreIndexBuilder
 from redoubt.data.types.rank_view import RANKS_AT_ONCE, RankView
 from redoubt.data.types.sorted_set import (
     PAIR,
     SortedSet,
-    SortedSetBuilder,
+    indexed_set,
     is_valid_sorted_set,
     sorted_set_of,
 )
@@ -43,6 +44,7 @@ from redoubt.resp.doubles import double_text
 _NAN: Final = 253
 _INFINITE: Final = 254
 _MINUS_INFINITE: Final = 255
+_EXPECTED: Final = "each member once, with a score"
 
 
 class SortedSetType(ValueType):
@@ -61,16 +63,16 @@ class SortedSetType(ValueType):
 
     def type_byte(self, value: Value) -> int:
         assert isinstance(value, SortedSet)
-        is_packed = value.table is None and not has_disputed_entry(value.packed)
+        is_packed = value.score_index is None and not has_disputed_entry(value.packed)
         return TYPE_SORTED_SET_LISTPACK if is_packed else TYPE_SORTED_SET_2
 
     def unpacked_count(self, value: Value) -> int:
         assert isinstance(value, SortedSet)
-        return 0 if value.table is None else PAIR * value.count()
+        return 0 if value.score_index is None else PAIR * value.count()
 
     def write(self, value: Value, is_compressed: bool, out: list[bytes]) -> None:
         assert isinstance(value, SortedSet)
-        if value.table is not None:
+        if value.score_index is not None:
             super().write(value, is_compressed, out)
         elif has_disputed_entry(value.packed):  # Some servers would misread the listpack.
             clone = value.copy()
@@ -82,7 +84,11 @@ class SortedSetType(ValueType):
     def write_in_steps(self, view: SnapshotView, steps: Steps) -> Iterator[None]:
         """Append the members in descending score order, which Redis loads fastest."""
         if not isinstance(view, RankView):
-            self.write(view.value, steps.is_compressed, steps.out)
+            assert isinstance(view.value, SortedSet)
+            if not steps.is_for_file or has_disputed_entry(view.value.packed):
+                self.write(view.value, steps.is_compressed, steps.out)
+            elif steps.text(view.value.packed):
+                yield from steps.pause()
             return
         write_length(view.count, steps.out)
         while (pairs := view.next()) is not None:
@@ -145,64 +151,58 @@ class ZiplistSortedSetReader(ValueReader):
 
 
 class SortedSetReader(ValueReader):
-    """Reads members with binary scores, and commits after each member or batch."""
+    """Reads members with binary scores, and commits after each batch."""
 
     def __init__(self) -> None:
         # The encoding of a small set is known only after all members have been read.
         self._scores: dict[bytes, float] = {}
         # Used instead of `_scores` for a large set.
-        self._builder: SortedSetBuilder | None = None
+        self._builder: ScoreIndexBuilder | None = None
         self._left = -1
 
     def begin(self) -> ValueReader:
         return SortedSetReader()
 
     def unfinished(self) -> Value | None:
-        return None if self._builder is None else self._builder.finish()
+        return None if self._builder is None else indexed_set(self._builder.finish())
 
     def read(self, source: RdbSource) -> Value:
         if self._left < 0:
             self._left = source.element_count()
             if self._left > source.limits.zset_members:
-                self._builder = SortedSetBuilder(self._left)
+                self._builder = ScoreIndexBuilder()
             source.commit()
         builder = self._builder
         while self._left:
-            if builder is not None and self._read_batch(source, builder):
-                continue
-            member = source.text()
-            score = self._score(source)
-            if score != score or not self._add(member, score):
-                raise source.corrupt("each member once, with a score", f"{member!r} with {score}")
-            self._left -= 1
+            items = self._records(source)
+            # Only a single record can have an invalid score.
+            if isnan(items[1]):
+                raise source.corrupt(_EXPECTED, f"{items[0]!r} with nan")
+            self._add(source, items)
+            self._left -= len(items) // PAIR
             source.commit()
-        if builder is not None:
-            return builder.finish()
-        return sorted_set_of(list(self._scores.items()), source.limits)
+        if builder is None:
+            return sorted_set_of(list(self._scores.items()), source.limits)
+        made = indexed_set(builder.finish())
+        _refuse_duplicate(source, builder.duplicate)
+        return made
 
-    def _read_batch(self, source: RdbSource, builder: SortedSetBuilder) -> bool:
-        """Read the short members that come next, and return whether there were any."""
-        pairs = source.short_scores(builder.batch_count())
-        if not pairs:
-            return False
-        added = builder.add_short(pairs)
-        if added < len(pairs):
-            raise source.corrupt("each member once, with a score", f"{pairs[added][0]!r} twice")
-        self._left -= added
-        source.commit()
-        return True
-
-    def _add(self, member: bytes, score: float) -> bool:
-        """Add a member and return whether it is new."""
+    def _add(self, source: RdbSource, items: list[Any]) -> None:
         if self._builder is not None:
-            return self._builder.add(member, score)
-        if member in self._scores:
-            return False
-        self._scores[member] = score
-        return True
+            self._builder.extend_flat(items)
+            _refuse_duplicate(source, self._builder.duplicate)
+            return
+        for at in range(0, len(items), PAIR):
+            _refuse_duplicate(source, items[at] if items[at] in self._scores else None)
+            self._scores[items[at]] = items[at + 1]
 
-    def _score(self, source: RdbSource) -> float:
-        return source.double()
+    def _records(self, source: RdbSource) -> list[Any]:
+        return source.records(b"sd", self._left)
+
+
+def _refuse_duplicate(source: RdbSource, member: bytes | None) -> None:
+    if member is not None:
+        raise source.corrupt(_EXPECTED, f"{member!r} twice")
 
 
 class TextScoreReader(SortedSetReader):
@@ -211,8 +211,8 @@ class TextScoreReader(SortedSetReader):
     def begin(self) -> ValueReader:
         return TextScoreReader()
 
-    def _read_batch(self, source: RdbSource, builder: SortedSetBuilder) -> bool:
-        return False
+    def _records(self, source: RdbSource) -> list[Any]:
+        return [source.text(), self._score(source)]
 
     def _score(self, source: RdbSource) -> float:
         size = source.byte()

@@ -48,6 +48,7 @@ from redoubt.persist.codec.constants import (
     VERSION_WRITTEN,
 )
 from redoubt.persist.codec.encoding import write_length, write_text
+from redoubt.persist.codec.rdb_batches import encoded_ids
 from redoubt.persist.codec.steps import COPIED_BYTES, ELEMENT_WORK, Steps
 from redoubt.persist.value_types.interface import WORDS_PER_ELEMENT, ValueReader, ValueType
 from redoubt.persist.value_types.stream_reader import StreamReader
@@ -164,10 +165,7 @@ def _write_group(name: bytes, group: Group, type_byte: int, steps: Steps) -> Ite
     write_length(group.entries_read & SEQUENCE_MAX, out)
     write_length(group.pending.total, out)
     for ids, values in group.pending.chunks():
-        for entry_id, pending in zip(ids, values, strict=True):
-            out.append(entry_id.to_bytes(ID_BYTES, "big"))
-            out.append(_time(max(pending.delivered_ms, 0)))
-            write_length(pending.deliveries, out)
+        out.append(encoded_ids(ids, values))
         if steps.add_work(2 * ELEMENT_WORK * len(ids)):
             yield from steps.pause()
     consumers = group.sorted_consumers()
@@ -192,7 +190,7 @@ def _write_ids(maps: list[IdMap], steps: Steps) -> Iterator[None]:
     write_length(sum([one.total for one in maps]), steps.out)
     for one in maps:
         for keys, _ in one.chunks():
-            steps.out.extend([(key & ID_MAX).to_bytes(ID_BYTES, "big") for key in keys])
+            steps.out.append(encoded_ids(keys, None))
             if steps.add_work(2 * ELEMENT_WORK * len(keys)):
                 yield from steps.pause()
 

@@ -44,7 +44,7 @@ _RECORDS: Final = 7
 
 
 class StreamReader(ValueReader):
-    """Reads one RDB type, and commits after each node, each pending entry and each idempotent ID."""
+    """Reads one RDB type, and commits after each node, batch of pending entries and idempotent ID."""
 
     def __init__(self, type_byte: int) -> None:
         self._type_byte = type_byte
@@ -169,12 +169,11 @@ class StreamReader(ValueReader):
             self._left = self._unowned = source.length()
             source.commit()
         while self._left:
-            entry_id = int.from_bytes(source.take(ID_BYTES), "big")
-            delivered_ms = source.time_ms()
-            deliveries = source.length()
-            if not group.load_pending(entry_id, delivered_ms, deliveries):
-                raise source.corrupt("each pending entry once", "a duplicate")
-            self._left -= 1
+            items = source.records(b"itl", self._left)
+            for at in range(0, len(items), 3):
+                if not group.load_pending(items[at], items[at + 1], items[at + 2]):
+                    raise source.corrupt("each pending entry once", "a duplicate")
+                self._left -= 1
             source.commit()
         self._consumers_left = source.length()
         self._advance(_CONSUMER, source)
@@ -206,11 +205,11 @@ class StreamReader(ValueReader):
             self._left = source.length()
             source.commit()
         while self._left:
-            entry_id = int.from_bytes(source.take(ID_BYTES), "big")
-            if not group.load_owner(entry_id, consumer):
+            ids: list[int] = source.records(b"i", self._left)
+            if not group.load_owner(ids, consumer):
                 raise source.corrupt("an ID from the group's pending entries list", "another ID")
-            self._unowned -= 1
-            self._left -= 1
+            self._unowned -= len(ids)
+            self._left -= len(ids)
             source.commit()
         if consumer is None:
             self._end_group(source)

@@ -393,5 +393,6 @@ def _next_field_due_ms(value: Value, now_ms: int) -> int:
     """Return the earliest expiry time among the hash fields that have not expired, or 0."""
     if not isinstance(value, Hash) or value.deadlines is None:
         return 0
-    expired = value.deadlines.count_due(now_ms)
-    return int(value.deadlines.names.at(expired)[1]) if expired < len(value.deadlines) else 0
+    expired = value.hidden_count(now_ms)
+    following = value.timed_fields(expired, expired + 1)
+    return following[0][0] if following else 0

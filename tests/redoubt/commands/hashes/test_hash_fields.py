@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from redoubt.data.encodings import listpack
-from redoubt.data.storage.sizes import size_of_bytes
+from redoubt.data.native.listpacks.field_times import times_of
+from redoubt.data.storage.sizes import PACKED, size_of_bytes
 from redoubt.data.types.hash import Hash
 from redoubt.data.types.value import STRUCTURE_BYTES, size_of
 from redoubt.maintenance.field_expiry import FIELDS_PER_ACCESS, FIELDS_PER_TICK, FieldExpiry
@@ -178,10 +178,10 @@ def test_sums_of_bytes_stay_right_and_cost_nothing_without_times() -> None:
     found = database.get(b"h")
     assert isinstance(found, Hash)
     bare = STRUCTURE_BYTES + size_of_bytes(found.packed)
-    assert database.value_bytes == (len(found.inlined()) or bare)
+    assert database.value_bytes == (1 + len(found.packed) if PACKED else bare)
     recorded.ask("HEXPIRE h 10 FIELDS 2 f g")
-    times = listpack.build([word for field in (b"f", b"g") for word in (field, b"%d" % (START_MS + 10_000))])
-    assert database.value_bytes == bare + 2 * STRUCTURE_BYTES + size_of_bytes(times)
+    times = times_of([START_MS + 10_000] * 2)
+    assert database.value_bytes == (1 + len(found.packed + times) if PACKED else bare + size_of_bytes(times))
     for line in ("HPERSIST h FIELDS 1 f", "HSET h g 9", "COPY h c", "HGETDEL h FIELDS 1 i", "RENAME c d"):
         recorded.ask(line)
         values = [database.get(key) for key in database.all_keys()]

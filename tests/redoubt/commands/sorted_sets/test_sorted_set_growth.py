@@ -87,8 +87,10 @@ def test_a_rank_takes_logarithmically_many_steps_in_the_number_of_rows() -> None
         return count
 
     for size in (400, 40_000):
-        index = twin.ScoreIndex()
-        index.build([(b"", float(number)) for number in range(size)])
+        builder = twin.ScoreIndexBuilder()
+        builder.extend([(b"%d" % number, float(number)) for number in reversed(range(size))])
+        index = builder.finish()
+        index.lookup = None
         index.at(size // 2)
         steps.append(0)
         before = sys.gettrace()
@@ -98,5 +100,5 @@ def test_a_rank_takes_logarithmically_many_steps_in_the_number_of_rows() -> None
             found = index.at(size // 2), index.rank_of(size / 2, b"")
         finally:
             sys.settrace(before)
-        assert found == ((b"", size / 2 - 1), size // 2 + 1)
+        assert found == ((b"%d" % (size // 2 - 1), size / 2 - 1), size // 2 + 1)
     assert steps[1] < 2 * steps[0]

@@ -47,6 +47,8 @@ V = TypeVar("V")
 IS_PACKED = False
 # The length of the longest embedded string. The twin embeds none.
 SHORT_MAX = -1
+# The length of the longest inline content. See `redoubt.data.types.inline`.
+INLINE_MAX = -1
 # The kinds of `Numbers`.
 EXPIRIES: Final = 0
 STAMPS: Final = 1
@@ -57,7 +59,9 @@ MEASURED_MAX: Final = 1 << 20
 _INT64_LIMIT: Final = 1 << 63
 
 
-def set_inline_codec(encode: Callable[[object], bytes], decode: Callable[[int, bytes], object]) -> None:
+def set_inline_codec(
+    encode: Callable[[object], tuple[int, bytes] | None], decode: Callable[[int, bytes], object]
+) -> None:
     """Register the functions that encode and decode inline collections. The twin keeps them as objects."""
 
 
@@ -282,8 +286,12 @@ class VictimPool:
 
 def bucket_in(buckets: list[V], key: bytes) -> V:
     """Return the key's bucket in the directory of a table that uses linear hashing."""
+    return _bucket_of_hash(buckets, hash(key))
+
+
+def _bucket_of_hash(buckets: list[V], hashed: int) -> V:
     mask = (1 << (len(buckets) - 1).bit_length()) - 1
-    index = hash(key) & mask
+    index = hashed & mask
     return buckets[index if index < len(buckets) else index & mask >> 1]
 
 
@@ -318,24 +326,6 @@ def put(values: Entries[V], key: bytes, value: V, due_ms: int | None, access: Ac
     return old
 
 
-def add_scores(buckets: list[Any], pairs: list[tuple[bytes, float]]) -> int:
-    """Add members to a table's buckets. Stop at the first existing member, and return the number added."""
-    for added, (member, score) in enumerate(pairs):
-        values = bucket_in(buckets, member).values
-        if member in values:
-            return added
-        values[member] = score
-    return len(pairs)
-
-
-def add_shared(values: Entries[V], key: bytes, value: V) -> bool:
-    """Add an entry that refers to the key object instead of embedding it. Return False if the key exists."""
-    if key in values:
-        return False
-    values[key] = value
-    return True
-
-
 def discard(values: Entries[V], key: bytes, access: Access | None = None) -> Any:
     """Remove a key with its numbers, and describe its value. With `access`, the miniatures remove it too."""
     if access is not None and (miniatures := access.sampling(key)) is not None:
@@ -360,6 +350,18 @@ def _describe(values: Entries[V], key: bytes) -> Any:
     if isinstance(value, int):
         return INTEGER_BYTES << 1 | has_expiry
     return value, has_expiry
+
+
+def fingerprint_of(key: bytes) -> bytes:
+    """Return the bits of a key's hash that select its bucket, followed by its tag in the kernel."""
+    hashed = hash(key)
+    return (hashed & 0xFFFFFFFF).to_bytes(4, "little") + bytes([hashed >> 40 & 255])
+
+
+def expiring_keys(buckets: list[Any], fingerprint: bytes, due_ms: int) -> list[bytes]:
+    """Return the keys of a table that have this fingerprint and this expiry time."""
+    values = _bucket_of_hash(buckets, int.from_bytes(fingerprint[:4], "little")).values
+    return [key for key in values if expiry_of(values, key) == due_ms and fingerprint_of(key) == fingerprint]
 
 
 def expiry_of(values: Entries[V], key: bytes) -> int:

@@ -31,10 +31,10 @@ from libc.stdint cimport INT64_MAX, INT64_MIN, UINT16_MAX, int64_t, uint8_t, uin
 from libc.string cimport memchr, memcmp, memcpy, memmove
 
 from redoubt.data.native.memory.allocation cimport (
-    MALLOC_HEADER_BYTES,
     first_attribute,
     prefetch_range,
     size_class,
+    string_bytes,
 )
 from redoubt.data.native.buckets.entry_format cimport (
     DOUBLE,
@@ -44,6 +44,7 @@ from redoubt.data.native.buckets.entry_format cimport (
     HAS_EXPIRY,
     INDEX_BYTES,
     INLINE,
+    INLINE_BYTES_MAX,
     INTEGER,
     KIND_MASK,
     LONG_KEY,
@@ -54,15 +55,21 @@ from redoubt.data.native.buckets.entry_format cimport (
     STAMP_BYTES,
     TEXT,
     EncodedValue,
+    content_in,
     decode_key,
+    embed_inline,
     entry_length,
     hash_bytes,
+    inline_kind,
     key_offset,
     read_offset,
     read_pointer,
+    refer_to_inline,
     reference_count,
+    reversed_bits,
     tag_in,
     tag_of,
+    value_in,
     write_offset,
 )
 from redoubt.data.native.buckets.miniatures cimport Miniatures, is_sampled
@@ -75,7 +82,6 @@ from redoubt.data.native.memory.heap cimport allocate_buffer, free_buffer, moved
 
 cdef extern from *:
     int __builtin_clzl(unsigned long value) nogil
-    uint32_t __builtin_bswap32(uint32_t value) nogil
     void __builtin_prefetch(const void *address) nogil
 
 cdef enum:
@@ -84,6 +90,7 @@ cdef enum:
 
 IS_PACKED = True
 SHORT_MAX = EMBEDDED_MAX
+INLINE_MAX = INLINE_BYTES_MAX
 EXPIRIES = 0
 STAMPS = 1
 
@@ -108,6 +115,8 @@ cdef inline object _decode_value(const uint8_t *entry):
             return _decode_inline(value[0], PyBytes_FromStringAndSize(<const char *>value + 1, entry[2] - 1))
         return PyBytes_FromStringAndSize(<const char *>value, entry[2])
     if kind == REFERENCE:
+        if entry[0] & INLINE:
+            return _decode_inline(value[POINTER_BYTES], <object>read_pointer(value))
         return <object>read_pointer(value)
     if kind == INTEGER:
         memcpy(&number, value, sizeof(number))
@@ -145,11 +154,13 @@ cdef inline object _encode_value(object value, EncodedValue *encoded):
         memcpy(&encoded.number, &real, sizeof(real))
         return value
     elif _encode_inline is not None and not PyBytes_CheckExact(value):
-        packed = _encode_inline(value)
-        if PyBytes_GET_SIZE(packed):
-            encoded.kind = TEXT | INLINE
-            encoded.length = PyBytes_GET_SIZE(packed)
-            encoded.content = PyBytes_AS_STRING(packed)
+        form = _encode_inline(value)
+        if form is not None:
+            kind, packed = <tuple?>form
+            if len(packed) < EMBEDDED_MAX:
+                memmove(embed_inline(encoded, kind, len(packed)), PyBytes_AS_STRING(packed), len(packed))
+            else:
+                refer_to_inline(encoded, kind, packed)
             return packed
     encoded.kind = REFERENCE
     encoded.number = <int64_t><PyObject *>value
@@ -314,12 +325,10 @@ cdef class Entries:
         self.gap_bytes += length
         return 0
 
-    cdef inline int add(self, bytes key, EncodedValue *value, int64_t due_ms, int64_t stamp) except -1:
-        return self.add_as(key, PyBytes_GET_SIZE(key) > EMBEDDED_MAX, value, due_ms, stamp)
-
-    cdef int add_as(self, bytes key, bint is_long, EncodedValue *value, int64_t due_ms, int64_t stamp) except -1:
+    cdef int add(self, bytes key, EncodedValue *value, int64_t due_ms, int64_t stamp) except -1:
         # Append an entry for a key that is not in the bucket. An expiry time of 0 or a stamp of -1 is none.
         cdef Py_ssize_t key_length = PyBytes_GET_SIZE(key)
+        cdef bint is_long = key_length > EMBEDDED_MAX
         cdef uint32_t key_bytes = POINTER_BYTES if is_long else key_length
         cdef uint32_t key_at = ENTRY_HEADER_BYTES + (sizeof(due_ms) if due_ms else 0)
         key_at += STAMP_BYTES if stamp >= 0 else 0
@@ -347,7 +356,7 @@ cdef class Entries:
         else:
             memmove(entry + key_at, PyBytes_AS_STRING(key), key_length)
         memmove(entry + key_at + key_bytes, value.content, value.length)
-        if value.kind == REFERENCE:
+        if (value.kind & KIND_MASK) == REFERENCE:
             Py_INCREF(<object><PyObject *>value.number)
         self.references += reference_count(entry)
         self.buffer[self.count] = tag_of(key)
@@ -370,7 +379,7 @@ cdef class Entries:
         entry[0] = (entry[0] & ~(KIND_MASK | INLINE)) | value.kind
         entry[2] = value.length
         memmove(entry + at, value.content, value.length)
-        if value.kind == REFERENCE:
+        if (value.kind & KIND_MASK) == REFERENCE:
             self.references += 1
             Py_INCREF(<object><PyObject *>value.number)
         if old != NULL:
@@ -525,7 +534,7 @@ cdef class Entries:
         if self.references:
             for position in range(self.count):
                 if (self.entry_at(position)[0] & KIND_MASK) == REFERENCE:
-                    found.append(_decode_value(self.entry_at(position)))
+                    found.append(<object>read_pointer(value_in(self.entry_at(position))))
         return found
 
     def numbers(self, bint which):

@@ -5,23 +5,22 @@ cdef const uint8_t *find_inline(object values, bytes key, uint8_t kind, Py_ssize
     # position of the key in `position`, or -1 if the key does not exist.
     cdef Entries entries = values
     cdef uint8_t *entry
+    cdef size_t length
     position[0] = entries.find(key)
     if position[0] < 0:
         return NULL
     entry = entries.entry_at(position[0])
-    if not entry[0] & INLINE:
-        return NULL
-    entry += key_offset(entry) + entry[1]
-    return entry + 1 if entry[0] == kind else NULL
+    return content_in(entry, &length) if inline_kind(entry) == kind else NULL
 
 
-cdef int replace_inline(object values, Py_ssize_t position, const uint8_t *content, uint8_t length) except -1:
-    # Replace an inline collection. `content` starts with the type byte.
-    cdef EncodedValue encoded
-    encoded.kind = TEXT | INLINE
-    encoded.length = length
-    encoded.content = content
-    return (<Entries>values).set_value(position, &encoded)
+cdef size_t inline_length(object values, Py_ssize_t position) noexcept:
+    cdef size_t length
+    content_in((<Entries>values).entry_at(position), &length)
+    return length
+
+
+cdef int replace_inline(object values, Py_ssize_t position, EncodedValue *encoded) except -1:
+    return (<Entries>values).set_value(position, encoded)
 
 
 cdef inline PyObject *_object_at(Entries entries, Py_ssize_t position) noexcept:
@@ -34,7 +33,7 @@ cdef inline PyObject *_object_at(Entries entries, Py_ssize_t position) noexcept:
 cdef object object_at(object values, Py_ssize_t position):
     # Return the value at a position from `find_inline` if the value is a separate object, or else None.
     cdef PyObject *found = _object_at(values, position)
-    return None if found == NULL else <object>found
+    return None if found == NULL or (<Entries>values).entry_at(position)[0] & INLINE else <object>found
 
 
 cdef PyObject *find_object(object values, bytes key) except? NULL:

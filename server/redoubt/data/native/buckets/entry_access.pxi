@@ -64,7 +64,7 @@ cdef inline int64_t _entry_bytes(const uint8_t *entry, object size_of) except -1
     cdef int64_t size = len(decode_key(entry)) if entry[0] & LONG_KEY else entry[1]
     if (entry[0] & KIND_MASK) != REFERENCE:
         return size + entry[2]
-    value = _decode_value(entry)
+    value = <object>read_pointer(value_in(entry))
     if PyBytes_CheckExact(value):
         return size + _string_bytes(value)
     return size + <int64_t>size_of(value)

@@ -6,10 +6,8 @@ MEASURED_MAX = _MEASURED_MAX
 
 cdef enum:
     _MEASURED_MAX = 1 << 20
-    # These mirror `object_sizes.py`.
-    BYTES_HEADER_BYTES = 33
-    SMALL_BYTES_MAX = 512
     EXPIRY_FIELD_BYTES = 8
+    FINGERPRINT_BYTES = 5
 
 
 cdef inline int64_t _due_ms(const uint8_t *entry) noexcept nogil:
@@ -33,8 +31,7 @@ cdef inline object _access(Entries values, bytes key, object now_ms, Access acce
 
 
 cdef inline size_t _string_bytes(object string) noexcept:
-    cdef size_t size = BYTES_HEADER_BYTES + PyBytes_GET_SIZE(string)
-    return (size + (MALLOC_HEADER_BYTES if size > SMALL_BYTES_MAX else 0) + 15) & ~<size_t>15
+    return string_bytes(PyBytes_GET_SIZE(string))
 
 
 cdef inline object _describe(const uint8_t *entry):
@@ -73,16 +70,16 @@ cdef int _toggle_expiry(Entries values, uint32_t position, int value_growth) exc
 
 
 def bucket_in(list buckets not None, bytes key not None):
-    return _bucket_in(buckets, key)
+    return _bucket_in(buckets, PyObject_Hash(key))
 
 
-cdef inline object _bucket_in(list buckets, bytes key):
+cdef inline object _bucket_in(list buckets, size_t hashed):
     cdef size_t count = len(buckets)
     cdef size_t mask, index
     if count == 0:
         raise IndexError("the table has no buckets")
     mask = 0 if count == 1 else <size_t>-1 >> __builtin_clzl(count - 1)
-    index = PyObject_Hash(key) & mask
+    index = hashed & mask
     return buckets[index if index < count else index & mask >> 1]
 
 
@@ -122,7 +119,7 @@ def put(Entries values not None, bytes key not None, value, due_ms, Access acces
         gains_expiry = due != 0
         if (entry[0] & KIND_MASK) == REFERENCE:
             # Keep the whole pointer, because `set_value` releases it. Shrinking the value cannot fail.
-            _toggle_expiry(values, position, max(<int>encoded.length - POINTER_BYTES, 0))
+            _toggle_expiry(values, position, max(<int>encoded.length - <int>entry[2], 0))
         else:
             _toggle_expiry(values, position, <int>encoded.length - <int>entry[2])
     values.set_value(position, &encoded)
@@ -135,29 +132,6 @@ def put(Entries values not None, bytes key not None, value, due_ms, Access acces
     if gains_expiry:
         values.move_last(position)
     return old
-
-
-def add_scores(list buckets not None, list pairs not None):
-    cdef EncodedValue encoded
-    cdef Entries values
-    cdef Py_ssize_t added = 0
-    for member, score in pairs:
-        values = <Entries?>_bucket_in(buckets, <bytes?>member).values
-        if values.find(member) >= 0:
-            break
-        owner = _encode_value(score, &encoded)
-        values.add(member, &encoded, 0, -1)
-        added += 1
-    return added
-
-
-def add_shared(Entries values not None, bytes key not None, value):
-    cdef EncodedValue encoded
-    if values.find(key) >= 0:
-        return False
-    owner = _encode_value(value, &encoded)
-    values.add_as(key, True, &encoded, 0, -1)
-    return True
 
 
 def discard(Entries values not None, bytes key not None, Access access=None):
@@ -187,3 +161,27 @@ def set_expiry(Entries values not None, bytes key not None, int64_t due_ms):
     if change > 0:
         values.move_last(position)
     return change
+
+
+cdef inline uint64_t _fingerprint(Py_hash_t hashed) noexcept:
+    return <uint64_t>tag_in(hashed) << 32 | <uint32_t>hashed
+
+
+def fingerprint_of(bytes key not None):
+    cdef uint64_t bits = _fingerprint(PyObject_Hash(key))
+    return PyBytes_FromStringAndSize(<char *>&bits, FINGERPRINT_BYTES)
+
+
+def expiring_keys(list buckets not None, bytes fingerprint not None, int64_t due_ms):
+    cdef uint64_t bits = 0
+    cdef uint32_t position
+    cdef uint8_t *entry
+    cdef list found = []
+    memmove(&bits, PyBytes_AS_STRING(fingerprint), min(len(fingerprint), <Py_ssize_t>FINGERPRINT_BYTES))
+    cdef Entries values = <Entries?>_bucket_in(buckets, <uint32_t>bits).values
+    for position in range(values.count):
+        if values.buffer[position] == bits >> 32:
+            entry = values.entry_at(position)
+            if _due_ms(entry) == due_ms and _fingerprint(_hash_of(entry)) == bits:
+                found.append(decode_key(entry))
+    return found

@@ -24,10 +24,7 @@ cdef inline uint32_t _scan_position(const uint8_t *entry) noexcept:
         bits = <uint32_t>PyObject_Hash(<object>read_pointer(key))
     else:
         bits = <uint32_t>hash_bytes(key, entry[1])
-    bits = (bits >> 1 & 0x55555555U) | (bits & 0x55555555U) << 1
-    bits = (bits >> 2 & 0x33333333U) | (bits & 0x33333333U) << 2
-    bits = (bits >> 4 & 0x0F0F0F0FU) | (bits & 0x0F0F0F0FU) << 4
-    return __builtin_bswap32(bits)
+    return reversed_bits(bits)
 
 
 cdef Py_ssize_t _sort_lowest(uint64_t *ranks, Py_ssize_t total, Py_ssize_t count) noexcept nogil:

@@ -1,6 +1,6 @@
 """In-place operations on inline hashes, sets, sorted sets and lists.
 
-The compiled server stores a small collection inline, as a listpack or intset in the entry of its key.
+The compiled server stores a small collection inline, as a listpack or intset without an object around it.
 Decoding it into an object and writing it back takes three quarters of a command's time. `inline_ops.pyx`
 avoids that cost for commands that read or change one element.
 
@@ -22,8 +22,8 @@ from redoubt.data.native.buckets.entries import Entries
 ResultAndGrowth = tuple[int, int]
 
 
-def push(values: Entries[Any], key: bytes, text: bytes, is_first: bool) -> Any:
-    """Add an element at the head or the tail of a list. The result is the new length."""
+def push(values: Entries[Any], key: bytes, text: bytes, is_first: bool, count_max: int) -> Any:
+    """Add an element to a list of under `count_max` elements (0 for any). The result is the new length."""
     return values.get(key)
 
 
@@ -55,3 +55,8 @@ def put_score(values: Entries[Any], key: bytes, score: bytes, member: bytes) -> 
 def pop_member(values: Entries[Any], key: bytes, is_lowest: bool) -> Any:
     """Remove the member with the lowest or the highest score. The result is the member and its score."""
     return values.get(key)
+
+
+def exchange_bit(values: Entries[Any], key: bytes, offset: int, bit: int) -> int | None:
+    """Set an existing bit of a growable string, and return only the previous bit."""
+    return None

@@ -2,16 +2,20 @@
 # cython: binding=False, always_allow_keywords=False
 """The compiled version of `inline_ops.py`, which documents the interface.
 
-Each write builds the new listpack on the stack and then replaces the stored value. A type byte precedes the
-listpack. The INLINE constants in `redoubt.data.types.value` define the type bytes.
+Each write builds a new listpack and then replaces the stored value. The INLINE constants in
+`redoubt.data.types.value` define the type bytes.
 """
 
-from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_GET_SIZE
-from libc.stdint cimport int64_t, uint8_t, uint16_t, uint32_t
+from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
+from libc.stdint cimport int64_t, uint8_t, uint32_t, uint64_t
 from libc.string cimport memcpy, memmove
 
-from redoubt.data.native.buckets.entries cimport find_inline, object_at, replace_inline
+from redoubt.data.native.buckets.entries cimport find_inline, inline_length, object_at, replace_inline
+from redoubt.data.native.buckets.entry_format cimport (
+    EMBEDDED_MAX, INLINE_BYTES_MAX, EncodedValue, embed_inline, refer_to_inline,
+)
 from redoubt.data.native.listpacks.listpack_codec cimport (
+    ENTRY_OVERHEAD_MAX,
     PACK_HEADER_BYTES,
     decode_text,
     encode,
@@ -32,11 +36,12 @@ from redoubt.data.native.listpacks.listpack_edit cimport (
     plan_put_score,
     plan_splice,
 )
+from redoubt.data.native.memory.allocation cimport string_bytes
 
 cdef enum:
-    # The limit for the type byte and the listpack together.
-    INLINE_BYTES_MAX = 255
-    # A longer string cannot be stored inline. The entries of two such strings fit into the scratch buffer.
+    # INLINE_ENTRIES_MAX of `limits.py`. A collection with more elements may need another encoding.
+    ELEMENTS_MAX = 128
+    # The entries of two such strings fit into the scratch buffer.
     TEXT_MAX = 240
     SCRATCH_BYTES = 512
     INTSET_HEADER_BYTES = 8
@@ -56,34 +61,43 @@ cdef inline uint32_t _count_of(const uint8_t *pack) noexcept nogil:
     return pack[4] | <uint32_t>pack[5] << 8
 
 
-cdef object _commit(object values, Py_ssize_t position, const uint8_t *pack, const Edit *edit, object result):
-    # Store the edited listpack. Return the result and the growth in bytes, or None if the listpack is too
+cdef inline Py_ssize_t _inline_bytes(size_t length) noexcept:
+    return 1 + length if length < EMBEDDED_MAX else string_bytes(length)
+
+
+cdef object _commit(object values, Py_ssize_t position, uint8_t kind, const uint8_t *pack, const Edit *edit, result):
+    # Store the edited collection. Return the result and the growth in bytes, or None if the collection is too
     # long to stay inline.
-    cdef uint8_t packed[INLINE_BYTES_MAX]
-    cdef int size_before = _end_of(pack) - pack
-    if edit.size >= INLINE_BYTES_MAX:
+    cdef EncodedValue encoded
+    cdef bytes packed
+    cdef size_t size_before = _end_of(pack) - pack
+    if edit.size > INLINE_BYTES_MAX:
         return None
-    packed[0] = (pack - 1)[0]
-    apply_edit(edit, packed + 1)
-    replace_inline(values, position, packed, 1 + edit.size)
-    return result, <int>edit.size - size_before
+    if edit.size < EMBEDDED_MAX:
+        apply_edit(edit, embed_inline(&encoded, kind, edit.size))
+    else:
+        packed = PyBytes_FromStringAndSize(NULL, edit.size)
+        apply_edit(edit, <uint8_t *>PyBytes_AS_STRING(packed))
+        refer_to_inline(&encoded, kind, packed)
+    replace_inline(values, position, &encoded)
+    return result, _inline_bytes(edit.size) - _inline_bytes(size_before)
 
 
-def push(values, bytes key not None, bytes text not None, bint is_first):
+def push(values, bytes key not None, bytes text not None, bint is_first, size_t count_max):
     cdef Py_ssize_t position
     cdef Edit edit
-    cdef uint8_t entry[SCRATCH_BYTES]
+    cdef uint8_t entry[INLINE_BYTES_MAX + ENTRY_OVERHEAD_MAX]
     cdef size_t size
     cdef const uint8_t *pack = find_inline(values, key, c"l", &position)
     cdef const uint8_t *at
     if pack == NULL:
         return object_at(values, position)
-    if PyBytes_GET_SIZE(text) > TEXT_MAX:
+    if PyBytes_GET_SIZE(text) > INLINE_BYTES_MAX or 0 < count_max <= _count_of(pack):
         return None
     size = encode(PyBytes_AS_STRING(text), PyBytes_GET_SIZE(text), entry)
     at = pack + PACK_HEADER_BYTES if is_first else _end_of(pack) - 1
     plan_splice(&edit, pack, at, at, _end_of(pack), entry, size, 1)
-    return _commit(values, position, pack, &edit, _count_of(pack) + 1)
+    return _commit(values, position, c"l", pack, &edit, _count_of(pack) + 1)
 
 
 def pop(values, bytes key not None, bint is_first):
@@ -96,7 +110,7 @@ def pop(values, bytes key not None, bint is_first):
     if _count_of(pack) < 2:
         return None
     entry = plan_pop(&edit, pack, _end_of(pack), is_first)
-    return None if entry == NULL else _commit(values, position, pack, &edit, decode_text(entry))
+    return None if entry == NULL else _commit(values, position, c"l", pack, &edit, decode_text(entry))
 
 
 def field(values, bytes key not None, bytes name not None):
@@ -121,12 +135,12 @@ def put_field(values, bytes key not None, bytes name not None, bytes value not N
     cdef size_t name_size, size
     cdef int is_new
     cdef const uint8_t *pack = find_inline(values, key, c"h", &position)
-    if pack == NULL or PyBytes_GET_SIZE(name) > TEXT_MAX or PyBytes_GET_SIZE(value) > TEXT_MAX:
+    if pack == NULL or max(len(name), len(value)) > TEXT_MAX or _count_of(pack) >= 2 * ELEMENTS_MAX:
         return None
     name_size = encode(PyBytes_AS_STRING(name), PyBytes_GET_SIZE(name), pair)
     size = name_size + encode(PyBytes_AS_STRING(value), PyBytes_GET_SIZE(value), pair + name_size)
     is_new = plan_put_field(&edit, pack, _end_of(pack), pair, name_size, size)
-    return None if is_new == CORRUPT else _commit(values, position, pack, &edit, is_new)
+    return None if is_new == CORRUPT else _commit(values, position, c"h", pack, &edit, is_new)
 
 
 def add_member(values, bytes key not None, bytes member not None):
@@ -139,20 +153,20 @@ def add_member(values, bytes key not None, bytes member not None):
     if pack == NULL:
         found = object_at(values, position)
         return _add_integer(values, key, member) if found is None and position >= 0 else found
-    if PyBytes_GET_SIZE(member) > TEXT_MAX:
+    if PyBytes_GET_SIZE(member) > TEXT_MAX or _count_of(pack) >= ELEMENTS_MAX:
         return None
     size = encode(PyBytes_AS_STRING(member), PyBytes_GET_SIZE(member), entry)
     past = _end_of(pack) - 1
     if find_entry(pack + PACK_HEADER_BYTES, past, entry, size, 1) != NULL:
         return 0, 0
     plan_splice(&edit, pack, past, past, past + 1, entry, size, 1)
-    return _commit(values, position, pack, &edit, 1)
+    return _commit(values, position, c"s", pack, &edit, 1)
 
 
 cdef object _add_integer(object values, bytes key, bytes member):
     # Add a member to an intset: a header with the integer width and the count, followed by sorted integers.
     cdef Py_ssize_t position
-    cdef uint8_t packed[INLINE_BYTES_MAX]
+    cdef EncodedValue encoded
     cdef int64_t number
     cdef int64_t other = 0
     cdef const uint8_t *pack = find_inline(values, key, c"i", &position)
@@ -163,7 +177,7 @@ cdef object _add_integer(object values, bytes key, bytes member):
     shift = 8 * (8 - width)
     memcpy(&count, pack + 4, sizeof(count))
     trailing = width * count
-    if number != number << shift >> shift or 1 + INTSET_HEADER_BYTES + trailing + width > INLINE_BYTES_MAX:
+    if number != number << shift >> shift or 1 + INTSET_HEADER_BYTES + trailing + width > EMBEDDED_MAX:
         return None
     at = INTSET_HEADER_BYTES
     while trailing:
@@ -174,12 +188,13 @@ cdef object _add_integer(object values, bytes key, bytes member):
         trailing -= width
     if trailing and other >> shift == number:
         return 0, 0
-    memmove(packed, pack - 1, 1 + at)
-    memmove(packed + 1 + at, &number, width)
-    memmove(packed + 1 + at + width, pack + at, trailing)
     count += 1
-    memcpy(packed + 5, &count, sizeof(count))
-    replace_inline(values, position, packed, 1 + INTSET_HEADER_BYTES + width * count)
+    cdef uint8_t *packed = embed_inline(&encoded, c"i", INTSET_HEADER_BYTES + width * count)
+    memmove(packed, pack, at)
+    memmove(packed + at, &number, width)
+    memmove(packed + at + width, pack + at, trailing)
+    memcpy(packed + 4, &count, sizeof(count))
+    replace_inline(values, position, &encoded)
     return 1, width
 
 
@@ -223,7 +238,7 @@ def put_score(values, bytes key not None, bytes score not None, bytes member not
     cdef double new_score
     cdef int outcome
     cdef const uint8_t *pack = find_inline(values, key, c"z", &position)
-    if pack == NULL or PyBytes_GET_SIZE(member) > TEXT_MAX:
+    if pack == NULL or PyBytes_GET_SIZE(member) > TEXT_MAX or _count_of(pack) >= 2 * ELEMENTS_MAX:
         return None
     member_size = encode(PyBytes_AS_STRING(member), PyBytes_GET_SIZE(member), pair)
     score_size = _encode_score(
@@ -236,7 +251,7 @@ def put_score(values, bytes key not None, bytes score not None, bytes member not
     )
     if outcome == CORRUPT:
         return None
-    return (SAME, 0) if outcome == SAME else _commit(values, position, pack, &edit, outcome)
+    return (SAME, 0) if outcome == SAME else _commit(values, position, c"z", pack, &edit, outcome)
 
 
 def pop_member(values, bytes key not None, bint is_lowest):
@@ -260,4 +275,24 @@ def pop_member(values, bytes key not None, bint is_lowest):
     if past == NULL:
         return None
     plan_splice(&edit, pack, entry, past, _end_of(pack), entry, 0, -2)
-    return _commit(values, position, pack, &edit, (decode_text(entry), decode_score(score)))
+    return _commit(values, position, c"z", pack, &edit, (decode_text(entry), decode_score(score)))
+
+
+def exchange_bit(values, bytes key not None, uint64_t offset, int bit):
+    cdef Py_ssize_t position
+    cdef EncodedValue encoded
+    cdef uint8_t mask = 0x80 >> (offset & 7)
+    cdef uint8_t *text = <uint8_t *>find_inline(values, key, c"g", &position)
+    cdef size_t length = 0 if text == NULL else inline_length(values, position)
+    if offset >> 3 >= length:
+        return None
+    cdef int old = text[offset >> 3] & mask != 0
+    if bit == old:
+        return old
+    if length >= EMBEDDED_MAX:  # A copy of the bucket may share the content.
+        copy = PyBytes_FromStringAndSize(<char *>text, length)
+        text = <uint8_t *>PyBytes_AS_STRING(copy)
+        refer_to_inline(&encoded, c"g", copy)
+        replace_inline(values, position, &encoded)
+    text[offset >> 3] ^= mask
+    return old

@@ -20,6 +20,8 @@ ctypedef void *(*Resize)(void *block, size_t size) noexcept
 
 cdef enum:
     MALLOC_HEADER_BYTES = 8
+    BYTES_HEADER_BYTES = 33
+    SMALL_OBJECT_BYTES_MAX = 512
     CACHE_LINE_BYTES = 64
     # Copying a smaller block takes less than 0.2 ms.
     COPIED_BYTES_MAX = 256 << 10
@@ -35,6 +37,12 @@ cdef inline size_t size_class(size_t size) noexcept nogil:
     while step * 32 <= size:
         step *= 2
     return ((size + MALLOC_HEADER_BYTES + step - 1) & ~(step - 1)) - MALLOC_HEADER_BYTES
+
+
+cdef inline size_t string_bytes(size_t length) noexcept nogil:
+    # Return the memory of a bytes object, like `size_of_length` in `object_sizes.py`.
+    cdef size_t size = BYTES_HEADER_BYTES + length
+    return (size + (MALLOC_HEADER_BYTES if size > SMALL_OBJECT_BYTES_MAX else 0) + 15) & ~<size_t>15
 
 
 cdef inline void prefetch_range(const void *first, size_t size) noexcept nogil:

@@ -9,5 +9,3 @@ cdef void free_buffer(void *block) noexcept
 # Move a block, or an object to which the caller has the only reference. Return the address to use from now on.
 cdef void *moved_buffer(void *block) noexcept
 cdef PyObject *moved_object(PyObject *instance) noexcept
-# Return whether the running compaction wants to move a block.
-cdef bint should_move(const void *block) noexcept

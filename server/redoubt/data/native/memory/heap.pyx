@@ -253,10 +253,6 @@ cdef PyObject *moved_object(PyObject *instance) noexcept:
     return copy
 
 
-cdef bint should_move(const void *block) noexcept:
-    return closed_slab_of(block) != NULL
-
-
 cdef inline Slab *closed_slab_of(const void *address) noexcept:
     cdef Slab *slab = slab_of(address)
     return slab if slab != NULL and slab.state == CLOSED else NULL

@@ -5,9 +5,12 @@ A lookup is two binary searches: one over the rows and one within a row. An inse
 KiB at most. A rank is a sum of row lengths, which a Fenwick tree provides in O(log N). Adding or removing a
 row discards the tree, and the next rank outside the first and the last row rebuilds it.
 
-In this twin, a row is a list of scores and a list of members. An entry costs one float and two list slots,
-and shares the member with the set's hash table. A skip list or a tree of Python objects would take three to
-five times as much memory. `score_index.pyx` packs each row into one buffer.
+An index with a lookup also finds an entry by its member, in O(1), and is then a whole sorted set. The
+functions at the end of this module need such an index.
+
+In this twin, a row is a list of scores and a list of members, and the lookup is a list of small dicts. A skip
+list or a tree of Python objects would take three to five times as much memory. `score_index.pyx` packs each
+row into one buffer.
 """
 
 from __future__ import annotations
@@ -15,6 +18,8 @@ from __future__ import annotations
 import struct
 from typing import Any, Final
 
+from redoubt.data.native.memory.gc_tracking import untracked
+from redoubt.data.native.memory.object_sizes import size_of_length
 from redoubt.data.native.sorted_sets.packed_scores import reply_of_pairs
 
 # A longer row is split.
@@ -25,33 +30,73 @@ ROW_BUILT: Final = ROW_MAX // 2
 ROW_MIN: Final = 64
 # The measured size of an entry: a float object and two list slots at the typical fill factor.
 ENTRY_BYTES: Final = 62
-# The kernel copies members up to this length, and shares longer members with the hash table.
-COPIED_MAX: Final = 64
+# The measured size of a member's slot in the lookup.
+SLOT_BYTES: Final = 48
+# The average bucket of the lookup is split above the first size, and merged below the second size.
+BUCKET_MAX: Final = 64
+BUCKET_MIN: Final = 16
+SCAN_BITS: Final = 32
+# Freeing members of this total size counts as freeing a row.
+FREED_BYTES_PER_ROW: Final = 256 << 10
+
+
+class _Lookup:
+    """The score of each member, in buckets that grow by linear hashing."""
+
+    def __init__(self) -> None:
+        self.buckets: list[dict[bytes, float]] = untracked([{}])
+
+    def depth_of(self, hashed: int) -> int:
+        """Return the number of bits that select the bucket of a hash."""
+        depth = (len(self.buckets) - 1).bit_length()
+        return depth - (hashed % (1 << depth) | 1 << depth >> 1 >= len(self.buckets))
+
+    def bucket_of(self, hashed: int) -> dict[bytes, float]:
+        return self.buckets[hashed % (1 << self.depth_of(hashed))]
+
+    def resize(self, count: int) -> None:
+        buckets = self.buckets
+        if count > BUCKET_MAX * len(buckets):
+            bit = 1 << len(buckets).bit_length() - 1
+            pairs = buckets[-bit].items()
+            buckets[-bit] = {member: score for member, score in pairs if not hash(member) & bit}
+            buckets.append({member: score for member, score in pairs if hash(member) & bit})
+        elif count < BUCKET_MIN * (len(buckets) - 1):
+            last = buckets.pop()
+            origin = -(1 << len(buckets).bit_length() - 1)
+            buckets[origin] = dict([*buckets[origin].items(), *last.items()])
 
 
 class ScoreIndex:
     """A sorted sequence of (score, member) entries with access by rank."""
 
-    def __init__(self) -> None:
+    def __init__(self, has_lookup: bool = False) -> None:
         self.scores: list[list[float]] = []
         self.members: list[list[bytes]] = []
         self.count = 0
-        # Whether nothing else keeps the members. The kernel then copies all members below 255 bytes.
-        self.is_sole_owner = False
+        self.lookup = _Lookup() if has_lookup else None
+        self._member_bytes = 0
         # The Fenwick tree over the row lengths, or empty if the rows have changed.
         self._subtotals: list[int] = []
 
-    def build(self, pairs: list[tuple[bytes, float]]) -> None:
-        """Fill an empty index with members and their scores, which must be in ascending order."""
-        assert self.count == 0, "the index is not empty"
-        self.count = len(pairs)
-        for first in range(0, len(pairs), ROW_BUILT):
-            row = pairs[first : first + ROW_BUILT]
-            self.scores.append([score for _, score in row])
-            self.members.append([member for member, _ in row])
+    def __len__(self) -> int:
+        return self.count
+
+    def record_added(self, score: float, member: bytes) -> None:
+        self._member_bytes += size_of_length(len(member))
+        if self.lookup is not None:
+            self.lookup.bucket_of(hash(member))[member] = score
+            self.lookup.resize(self.count)
+
+    def _record_removed(self, member: bytes) -> None:
+        self._member_bytes -= size_of_length(len(member))
+        if self.lookup is not None:
+            self.lookup.bucket_of(hash(member)).pop(member, None)
+            self.lookup.resize(self.count)
 
     def add(self, score: float, member: bytes) -> None:
         """Insert an entry. Equal entries become neighbors."""
+        self.record_added(score, member)
         if not self.scores:
             self.count = 1
             self.scores.append([score])
@@ -66,21 +111,21 @@ class ScoreIndex:
         if len(scores) > ROW_MAX:
             self._split_row(row)
 
-    def remove(self, score: float, member: bytes) -> bytes:
-        """Remove an existing entry and return its member. The twin returns the object that it stored."""
+    def remove(self, score: float, member: bytes) -> None:
+        """Remove an existing entry."""
         row = self._row_of(score, member)
         position = self._position_in(row, score, member)
-        stored = self.members[row][position]
-        assert stored == member
+        assert self.members[row][position] == member
         del self.scores[row][position]
         del self.members[row][position]
         self._count_entries(row, -1)
         self._merge_if_short(row)
-        return stored
+        self._record_removed(member)
 
     def move(self, old: float, score: float, member: bytes) -> None:
         """Change the score of an existing entry."""
-        self.add(score, self.remove(old, member))
+        self.remove(old, member)
+        self.add(score, member)
 
     def cut(self, first: int, past: int) -> list[tuple[bytes, float]]:
         """Remove and return the entries from rank `first` up to `past`. The range must be within the
@@ -96,6 +141,8 @@ class ScoreIndex:
             self._count_entries(row, -taken)
             left -= taken
             self._merge_if_short(row)
+        for member, _ in pairs:
+            self._record_removed(member)
         return pairs
 
     def pop(self, is_lowest: bool) -> tuple[bytes, float]:
@@ -103,24 +150,21 @@ class ScoreIndex:
         rank = 0 if is_lowest else self.count - 1
         return self.cut(rank, rank + 1)[0]
 
-    def peek_members(self, count: int, is_lowest: bool) -> list[bytes]:
-        """Return up to `count` members from one end. The result never extends beyond the row at that end."""
-        members = self.members[0 if is_lowest else -1]
-        return members[:count] if is_lowest else members[max(len(members) - count, 0) :]
-
-    def move_rows(self, first: int, count: int, buckets: list[Any]) -> bool:
-        """Move the blocks of `count` rows out of closed slabs. Return whether more rows follow.
-
-        `buckets` are those of the hash table, whose references follow the shared members.
-        """
+    def move_rows(self, first: int, count: int) -> bool:
+        """Move the blocks of `count` rows out of closed slabs. Return whether more rows follow."""
         return False
 
     def free_rows(self, rows: int) -> bool:
         """Free some rows of a discarded index, and return whether any rows remain."""
-        kept = max(len(self.scores) - rows, 0)
-        self._subtotals = []
-        del self.scores[kept:]
-        del self.members[kept:]
+        left_bytes = rows * FREED_BYTES_PER_ROW
+        for _ in range(min(rows, len(self.scores))):
+            while self.members[-1]:
+                if left_bytes < 0:
+                    return True
+                member = self.members[-1].pop()
+                left_bytes -= len(member)
+                self._record_removed(member)
+            del self.scores[-1], self.members[-1]
         return len(self.scores) > 0
 
     def row_lengths(self) -> list[int]:
@@ -196,8 +240,8 @@ class ScoreIndex:
         return reply_of_pairs(self.pairs(first, past), is_reversed, scores_resp)
 
     def size_bytes(self) -> int:
-        """Return the memory used by the index, without the members that it shares with the hash table."""
-        return ENTRY_BYTES * self.count
+        """Return the memory of the index and its members."""
+        return (ENTRY_BYTES + (0 if self.lookup is None else SLOT_BYTES)) * self.count + self._member_bytes
 
     def _row_of(self, score: float, member: bytes) -> int:
         """Return the first row whose last entry does not sort before this entry, or the number of rows."""
@@ -297,61 +341,108 @@ class ScoreIndex:
 
 
 class ScoreIndexBuilder:
-    """Builds an index from entries in descending order, as RDB files store them.
+    """Builds an index with a lookup from entries in descending order, as RDB files store them.
 
     Each entry is appended, which avoids the search and the move of `ScoreIndex.add`. Entries in any other
-    order are accepted too, and sorted at the end.
+    order are accepted too.
     """
 
     def __init__(self) -> None:
-        self._scores: list[list[float]] = [[]]
-        self._members: list[list[bytes]] = [[]]
-        self._count = 0
+        # A member that was given twice, and added once. The kernel notices a repetition up to one row later.
+        self.duplicate: bytes | None = None
+        # While the entries descend, the rows of the index are in reverse order.
+        self._index = ScoreIndex(True)
         self._is_descending = True
-        self._last_score = 0.0
-        self._last_member = b""
-
-    def add(self, score: float, member: bytes) -> None:
-        """Append the next entry."""
-        last = self._last_score
-        if score > last or (score == last and member > self._last_member):
-            self._is_descending = self._is_descending and self._count == 0
-        self._count += 1
-        self._last_score = score
-        self._last_member = member
-        scores = self._scores[-1]
-        if len(scores) == ROW_BUILT:
-            self._end_row()
-            scores = []
-            self._scores.append(scores)
-            self._members.append([])
-        scores.append(score)
-        self._members[-1].append(member)
 
     def extend(self, pairs: list[tuple[bytes, float]]) -> None:
-        """Append the next entries."""
+        """Add the next entries."""
+        index = self._index
         for member, score in pairs:
-            self.add(score, member)
+            if index.count and (score, member) > (index.scores[-1][0], index.members[-1][0]):
+                self.finish()
+            if score_of(index, member) is not None:
+                self.duplicate = member
+            elif self._is_descending:
+                self._prepend(score, member)
+            else:
+                index.add(score, member)
+
+    def extend_flat(self, items: list[Any]) -> None:
+        """Add alternating members and scores."""
+        self.extend(list(zip(items[::2], items[1::2], strict=True)))
 
     def finish(self) -> ScoreIndex:
-        """Return the finished index. Do not call `add` afterwards."""
-        result = ScoreIndex()
-        if self._is_descending and self._count:
-            self._end_row()
-            self._scores.reverse()
-            self._members.reverse()
-            result.scores = self._scores
-            result.members = self._members
-            result.count = self._count
-            return result
-        pairs: list[tuple[float, bytes]] = []
-        for row, scores in enumerate(self._scores):
-            pairs.extend(zip(scores, self._members[row], strict=True))
-        pairs.sort()
-        result.build([(member, score) for score, member in pairs])
-        return result
+        """Return the finished index."""
+        if self._is_descending:
+            self._is_descending = False
+            self._index.scores.reverse()
+            self._index.members.reverse()
+        return self._index
 
-    def _end_row(self) -> None:
-        """Reverse the current row. The copies have no spare capacity."""
-        self._scores[-1] = self._scores[-1][::-1]
-        self._members[-1] = self._members[-1][::-1]
+    def _prepend(self, score: float, member: bytes) -> None:
+        index = self._index
+        if index.count % ROW_BUILT == 0:
+            index.scores.append([])
+            index.members.append([])
+        index.scores[-1].insert(0, score)
+        index.members[-1].insert(0, member)
+        index.count += 1
+        index.record_added(score, member)
+
+
+def score_of(index: ScoreIndex, member: bytes) -> float | None:
+    """Return the score of a member, or None."""
+    assert index.lookup is not None, "the index has no lookup"
+    return index.lookup.bucket_of(hash(member)).get(member)
+
+
+def rank_of_member(index: ScoreIndex, member: bytes) -> int:
+    """Return the rank of a member, or -1."""
+    score = score_of(index, member)
+    return -1 if score is None else index.rank_of(score, member)
+
+
+def put_member(index: ScoreIndex, member: bytes, score: float) -> float | None:
+    """Set the score of a member. Return its previous score, or None."""
+    old = score_of(index, member)
+    if old is None:
+        index.add(score, member)
+    elif old != score:
+        index.move(old, score, member)
+    return old
+
+
+def discard_member(index: ScoreIndex, member: bytes) -> float | None:
+    """Remove a member. Return its score, or None."""
+    old = score_of(index, member)
+    if old is not None:
+        index.remove(old, member)
+    return old
+
+
+def prefetch_members(index: ScoreIndex, commands: list[list[bytes]]) -> None:
+    """Prefetch the entry for the last argument of each command. This twin does nothing."""
+
+
+def scan_members(index: ScoreIndex, cursor: int, count: int) -> tuple[int, list[tuple[bytes, float]]]:
+    """Return the next cursor (0 at the end) and about `count` entries.
+
+    The cursor is a position in the order of the bit-reversed hashes, as in `redoubt.data.storage.hash_table`.
+    """
+    assert index.lookup is not None, "the index has no lookup"
+    found: list[tuple[bytes, float]] = []
+    while cursor < 1 << SCAN_BITS:
+        hashed, previous = _reversed_bits(cursor), -1
+        bucket = index.lookup.bucket_of(hashed)
+        for position, member in sorted((_reversed_bits(hash(member)), member) for member in bucket):
+            if position >= cursor:
+                if len(found) >= max(count, 1) and position != previous:
+                    return position, found
+                found.append((member, bucket[member]))
+                previous = position
+        cursor = (cursor | (1 << SCAN_BITS - index.lookup.depth_of(hashed)) - 1) + 1
+    return 0, found
+
+
+def _reversed_bits(hashed: int) -> int:
+    return int(f"{hashed % (1 << SCAN_BITS):032b}"[::-1], 2)

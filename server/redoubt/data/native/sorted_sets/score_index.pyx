@@ -5,43 +5,50 @@
 Each row is one buffer:
 
     scores   8 bytes per entry, sorted
-    offsets  4 bytes per entry: the offset of the member in the members area
+    offsets  4 bytes per entry: the offset of the member in the members area, and 14 bits of its hash
     members  a length byte and the text, in insertion order
 
 An insert or a removal moves only scores and offsets. The members area is compacted when a quarter of it is
-unused. A member above COPIED_MAX bytes is a separate object, which the row shares with the hash table.
+unused. A member of 255 bytes or more is a separate object.
+
+The lookup (`member_lookup.pxi`) names the row of each member, and the hash bits find the member in that row.
+An entry therefore takes about 23 bytes beside the only copy of its member.
 """
 
 cimport cython
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
 from cpython.mem cimport PyMem_Free, PyMem_Realloc
-from cpython.object cimport PyObject
+from cpython.object cimport PyObject, PyObject_Hash
 from cpython.ref cimport Py_DECREF, Py_INCREF
-from libc.stdint cimport uint8_t, uint32_t
+from libc.stdint cimport uint8_t, uint32_t, uint64_t
 from libc.string cimport memcpy, memmove
 
-from redoubt.data.native.buckets.entries cimport moved_shared_key
-from redoubt.data.native.memory.allocation cimport move_to_mapping, prefetch_range, size_class
-from redoubt.data.native.memory.heap cimport allocate_buffer, free_buffer, moved_buffer, should_move
+from redoubt.data.native.buckets.entry_format cimport hash_bytes, reversed_bits
+from redoubt.data.native.memory.allocation cimport move_to_mapping, prefetch_range, size_class, string_bytes
+from redoubt.data.native.memory.heap cimport allocate_buffer, free_buffer, moved_buffer, moved_object
 from redoubt.data.native.sorted_sets.score_reply cimport (
     PAIR_FRAME_BYTES_MAX,
     compare_texts,
-    put_member,
+    put_member as put_reply_member,
     put_range_header,
 )
 from redoubt.data.native.memory.scratch cimport Scratch, reserve
 from redoubt.resp.wire cimport HEADER_BYTES_MAX
 
-from redoubt.data.native.memory.gc_tracking import untracked
-
 include "score_rows.pxi"
+include "member_lookup.pxi"
 
 ROW_MAX = 512
-COPIED_MAX = _COPIED_MAX
 cdef enum:
     _ROW_MAX = 512
     ROW_BUILT = 384
     ROW_MIN = 32
+    # The members of a row take at most this many bytes, so that the row fits a movable block of the heap.
+    MEMBER_BYTES_MAX = 22 << 10
+    BUILT_BYTES = MEMBER_BYTES_MAX * 3 // 4
+    # The most buckets that the entries of one row need.
+    BUCKETS_PER_ROW = _ROW_MAX // SLOTS_PER_BUCKET_MIN
+    FREED_BYTES_PER_ROW = 256 << 10
     # With this many rows, the gaps in the first and the last row are negligible.
     QUEUE_ROWS_MIN = 16
     # A smaller index usually stays in the CPU cache.
@@ -55,30 +62,44 @@ cdef class ScoreIndex:
     cdef Row *rows
     cdef Py_ssize_t row_count
     cdef Py_ssize_t row_capacity
+    # The number of the row with each ID. Each unused ID holds the next unused ID instead.
+    cdef uint32_t *numbers
     cdef Py_ssize_t buffer_bytes
     cdef readonly Py_ssize_t count
-    # Whether any member was ever stored as a separate object.
-    cdef bint has_long_members
+    # The memory of the members that are separate objects.
+    cdef Py_ssize_t long_bytes
+    cdef Lookup lookup
+    cdef uint32_t unused_id
+    cdef bint has_lookup
     # Whether the subtotals of the rows are current.
     cdef bint is_summed
-    cdef public bint is_sole_owner
+
+    def __cinit__(self, bint has_lookup=False):
+        if has_lookup:
+            _add_bucket(&self.lookup)
+        self.has_lookup = has_lookup
 
     def __dealloc__(self):
         cdef Py_ssize_t number
         for number in range(self.row_count):
             self.release(&self.rows[number], 0, self.rows[number].count)
             free_buffer(self.rows[number].buffer)
+        while self.lookup.bucket_count:
+            _drop_last_bucket(&self.lookup)
+        PyMem_Free(self.lookup.buckets)
         PyMem_Free(self.rows)
+        PyMem_Free(self.numbers)
 
     cdef void release(self, Row *row, uint32_t first, uint32_t past):
         # Release the references of the long members in a range that is about to be removed.
         cdef uint32_t position
         cdef uint8_t *member
-        if not self.has_long_members:
+        if not self.long_bytes:
             return
         for position in range(first, past):
             member = _member_at(row, position)
             if member[0] == LONG_MEMBER:
+                self.long_bytes -= string_bytes(PyBytes_GET_SIZE(<object>_read_pointer(member)))
                 Py_DECREF(<object>_read_pointer(member))
 
     cdef int reallocate(self, Row *row, uint32_t capacity, size_t size) except -1:
@@ -87,12 +108,13 @@ cdef class ScoreIndex:
         cdef size_t total
         capacity = (capacity + 7) & ~7
         total = size_class(INDEX_BYTES * <size_t>capacity + size)
-        result.buffer = <uint8_t *>allocate_buffer(total)
+        result.buffer = <uint8_t *>allocate_buffer(total) if total <= OFFSET_MASK else NULL
         if result.buffer == NULL:
             raise MemoryError
         result.count = result.used = result.gap_bytes = 0
         result.capacity = capacity
         result.subtotal = row.subtotal
+        result.id = row.id
         result.size = total - INDEX_BYTES * <size_t>capacity
         if row.buffer != NULL:
             if row.gap_bytes:
@@ -106,28 +128,41 @@ cdef class ScoreIndex:
         row[0] = result
         return 0
 
-    cdef Row *insert_row(self, Py_ssize_t number) except NULL:
-        # Insert an empty row before row `number`.
-        cdef Row *rows
+    cdef Row *insert_row(self, Py_ssize_t number, uint32_t capacity, size_t size) except NULL:
+        # Insert an empty row before row `number`, with the space that `reallocate` provides.
+        cdef Row row = Row(NULL, 0, 0, 0, 0, 0, self.unused_id, 0, 0)
+        cdef Py_ssize_t row_id, grown = _grown_capacity(self.row_capacity)
+        if self.row_count == ROW_IDS:
+            raise MemoryError
         if self.row_count == self.row_capacity:
-            rows = <Row *>PyMem_Realloc(self.rows, (2 * self.row_capacity + 1) * sizeof(Row))
-            if rows == NULL:
-                raise MemoryError
-            self.row_capacity = 2 * self.row_capacity + 1
-            self.rows = <Row *>move_to_mapping(rows, self.row_capacity * sizeof(Row), PyMem_Realloc)
+            self.rows = <Row *>_grown_array(self.rows, grown * sizeof(Row))
+            self.numbers = <uint32_t *>_grown_array(self.numbers, grown * sizeof(uint32_t))
+            for row_id in range(self.row_capacity, grown):
+                self.numbers[row_id] = row_id + 1
+            self.row_capacity = grown
+        self.reallocate(&row, capacity, size)
+        self.unused_id = self.numbers[row.id]
         memmove(self.rows + number + 1, self.rows + number, (self.row_count - number) * sizeof(Row))
         self.row_count += 1
-        self.rows[number] = Row(NULL, 0, 0, 0, 0, 0, 0, 0)
-        self.is_summed = False
+        self.rows[number] = row
+        self.renumber(number)
         return self.rows + number
+
+    cdef void renumber(self, Py_ssize_t first) noexcept:
+        cdef Py_ssize_t number
+        for number in range(first, self.row_count if self.has_lookup else 0):
+            self.numbers[self.rows[number].id] = number
+        self.is_summed = False
 
     cdef void delete_row(self, Py_ssize_t number) noexcept:
         # Free a row whose references have been released or stolen.
         self.buffer_bytes -= INDEX_BYTES * <size_t>self.rows[number].capacity + self.rows[number].size
         free_buffer(self.rows[number].buffer)
+        self.numbers[self.rows[number].id] = self.unused_id
+        self.unused_id = self.rows[number].id
         self.row_count -= 1
-        self.is_summed = False
         memmove(self.rows + number, self.rows + number + 1, (self.row_count - number) * sizeof(Row))
+        self.renumber(number)
 
     cdef Py_ssize_t row_of(self, double score, bytes member) noexcept:
         # Return the first row whose last entry does not sort before this entry, or the number of rows.
@@ -218,21 +253,26 @@ cdef class ScoreIndex:
 
     cdef int insert(self, Row *row, uint32_t position, double score, bytes member) except -1:
         cdef Py_ssize_t length = PyBytes_GET_SIZE(member)
-        cdef bint is_long = self.is_long(member)
-        cdef uint32_t needed = 1 + (POINTER_BYTES if is_long else length)
+        cdef uint32_t needed = _stored_bytes(member)
+        cdef uint32_t hashed = <uint32_t>PyObject_Hash(member) if self.has_lookup else 0
+        cdef SlotBucket *bucket
         cdef uint32_t trailing = row.count - position
         cdef uint32_t live
         cdef uint8_t *entry
         cdef PyObject *reference = <PyObject *>member
         if row.count == row.capacity or row.used + needed > row.size:
-            live = row.used - row.gap_bytes
+            live = _live_bytes(row)
             self.reallocate(row, row.count + 1 + (row.count >> 4), live + needed + (live >> 4))
+        if self.has_lookup:
+            bucket = _bucket_with_room(&self.lookup, hashed, self.count)
+            bucket.slots[bucket.count] = Slot(hashed, _place_of(row, position))
+            bucket.count += 1
         _shift(row, position + 1, position, trailing)
         _scores(row)[position] = score
-        _offsets(row)[position] = row.used
+        _offsets(row)[position] = hashed & ~OFFSET_MASK | row.used
         entry = _member_at(row, position)
-        if is_long:
-            self.has_long_members = True
+        if length >= LONG_MEMBER:
+            self.long_bytes += string_bytes(length)
             Py_INCREF(member)
             entry[0] = LONG_MEMBER
             memcpy(entry + 1, &reference, POINTER_BYTES)
@@ -241,6 +281,7 @@ cdef class ScoreIndex:
             memmove(entry + 1, PyBytes_AS_STRING(member), length)
         row.used += needed
         row.count += 1
+        self.count_entries(row - self.rows, 1)
         row.last = _scores(row)[row.count - 1]
         return 0
 
@@ -251,6 +292,9 @@ cdef class ScoreIndex:
         cdef uint32_t trailing = row.count - past
         for position in range(first, past):
             row.gap_bytes += _length_of(_member_at(row, position))
+        if self.has_lookup:
+            _remove_slots(&self.lookup, row, first, past)
+            _merge_buckets(&self.lookup, self.count - (past - first))
         self.release(row, first, past)
         _shift(row, first, past, trailing)
         row.count -= past - first
@@ -265,67 +309,51 @@ cdef class ScoreIndex:
             row.count < ROW_MIN
             and number + 1 < self.row_count
             and row.count + self.rows[number + 1].count <= _ROW_MAX // 2
+            and _live_bytes(row) + _live_bytes(row + 1) <= MEMBER_BYTES_MAX // 2
         ):
             self.merge_rows(number)
         elif row.gap_bytes > (row.used >> 2) + 64:
-            self.reallocate(row, row.count, row.used - row.gap_bytes)
+            self.reallocate(row, row.count, _live_bytes(row))
         return 0
 
     cdef int merge_rows(self, Py_ssize_t number) except -1:
         # Merge a row with the next row.
         cdef Row *row = &self.rows[number]
         cdef Row *following = &self.rows[number + 1]
-        cdef uint32_t live = row.used - row.gap_bytes + following.used - following.gap_bytes
+        cdef uint32_t live = _live_bytes(row) + _live_bytes(following)
         self.reallocate(row, row.count + following.count, live)
         _append_entries(row, following, 0, following.count)
+        _redirect_slots(&self.lookup, row, row.count - following.count, following.id)
         self.delete_row(number + 1)
         return 0
 
     cdef int split_row(self, Py_ssize_t number) except -1:
         # Split a row. The last row splits near its end, so that appends leave nearly full rows.
         cdef uint32_t count = self.rows[number].count
-        cdef uint32_t half = count - ROW_MIN if number == self.row_count - 1 else count // 2
-        cdef Row *result = self.insert_row(number + 1)
-        cdef Row *row = &self.rows[number]
+        cdef uint32_t half = count - (count >> 4) if number == self.row_count - 1 else count // 2
         cdef uint32_t position
         cdef uint32_t moved = 0
         for position in range(half, count):
-            moved += _length_of(_member_at(row, position))
-        self.reallocate(result, count - half, moved)
+            moved += _length_of(_member_at(&self.rows[number], position))
+        cdef Row *result = self.insert_row(number + 1, count - half, moved)
+        cdef Row *row = &self.rows[number]
         _append_entries(result, row, half, count)
+        _redirect_slots(&self.lookup, result, 0, row.id)
+        row.last = _scores(row)[half - 1]
         row.count = half
         row.gap_bytes += moved
-        self.reallocate(row, half, row.used - row.gap_bytes)
+        self.reallocate(row, half, _live_bytes(row))
         return 0
-
-    def build(self, list pairs not None):
-        assert self.count == 0, "the index is not empty"
-        cdef Row *row
-        cdef size_t size
-        while self.count < len(pairs):
-            part, size = pairs[self.count : self.count + ROW_BUILT], 0
-            for member, _ in part:
-                size += 1 + (POINTER_BYTES if self.is_long(<bytes?>member) else PyBytes_GET_SIZE(member))
-            row = self.insert_row(self.row_count)
-            self.reallocate(row, len(part), size)
-            for member, score in part:
-                self.insert(row, row.count, score, member)
-                self.count += 1
-
-    cdef inline bint is_long(self, bytes member) noexcept:
-        # Return whether a row refers to this member instead of copying it.
-        return PyBytes_GET_SIZE(member) > (LONG_MEMBER - 1 if self.is_sole_owner else _COPIED_MAX)
 
     cdef int add_entry(self, double score, bytes member) except -1:
         cdef Py_ssize_t number
         cdef Row *row
         if self.row_count == 0:
-            self.insert_row(0)
+            self.insert_row(0, 1, _stored_bytes(member))
         number = min(self.row_of(score, member), self.row_count - 1) if self.count else 0
         row = &self.rows[number]
         self.insert(row, self.position_in(row, score, member), score, member)
-        self.count_entries(number, 1)
-        if row.count > _ROW_MAX:
+        if row.count > _ROW_MAX or _live_bytes(row) > MEMBER_BYTES_MAX:
             self.split_row(number)
         return 0
 
@@ -344,18 +372,18 @@ cdef class ScoreIndex:
         cdef uint32_t position
         cdef Py_ssize_t number = self.find(score, member, &position)
         self.remove_range(number, position, position + 1)
-        return member
 
     def move(self, double old, double score, bytes member not None):
-        cdef uint32_t position, target, offset
+        cdef uint32_t position
         cdef Py_ssize_t number = self.find(old, member, &position)
+        self.move_entry(number, position, score, member)
+
+    cdef int move_entry(self, Py_ssize_t number, uint32_t position, double score, bytes member) except -1:
+        cdef uint32_t target, offset
         cdef Row *row = &self.rows[number]
         if min(self.row_of(score, member), self.row_count - 1) != number:
-            if _member_at(row, position)[0] == LONG_MEMBER:  # Keep the object that the hash table has.
-                member = _text_of(_member_at(row, position))
             self.remove_range(number, position, position + 1)
-            self.add_entry(score, member)
-            return
+            return self.add_entry(score, member)
         # Within a row, the member's text stays where it is.
         target = self.position_in(row, score, member)
         offset = _offsets(row)[position]
@@ -367,6 +395,7 @@ cdef class ScoreIndex:
         _scores(row)[target] = score
         _offsets(row)[target] = offset
         row.last = _scores(row)[row.count - 1]
+        return 0
 
     def cut(self, Py_ssize_t first, Py_ssize_t past):
         cdef Py_ssize_t number
@@ -385,42 +414,52 @@ cdef class ScoreIndex:
         cdef Py_ssize_t number = 0 if is_lowest else self.row_count - 1
         cdef Row *row = &self.rows[number]
         cdef uint32_t position = 0 if is_lowest else row.count - 1
-        pair = _text_of(_member_at(row, position)), _scores(row)[position]
+        cdef uint32_t hashes[FETCHED_MAX]
+        # Pops usually come in series.
+        if self.has_lookup and self.row_count >= PREFETCHED_ROWS_MIN and row.count % FETCHED_MAX == 0:
+            _hash_entries(&self.lookup, row, 0 if is_lowest else row.count - FETCHED_MAX, row.count, hashes)
+        pair = _pair_at(row, position)
         self.remove_range(number, position, position + 1)
         return pair
 
-    def peek_members(self, uint32_t count, bint is_lowest):
-        assert self.count, "there is no entry"
-        cdef Row *row = &self.rows[0 if is_lowest else self.row_count - 1]
-        cdef uint32_t found = min(count, row.count)
-        cdef uint32_t first = 0 if is_lowest else row.count - found
-        cdef uint32_t position
-        return [_text_of(_member_at(row, position)) for position in range(first, first + found)]
-
-    def move_rows(self, Py_ssize_t first, Py_ssize_t count, list buckets not None):
+    def move_rows(self, size_t first, size_t count):
         cdef Row *row
         cdef PyObject *moved
         cdef uint8_t *member
-        cdef Py_ssize_t number
+        cdef size_t number, past = first + count
         cdef uint32_t position
+        cdef Lookup *lookup = &self.lookup
         self.rows = <Row *>moved_buffer(self.rows)
-        for number in range(max(first, 0), min(first + count, self.row_count)):
+        self.numbers = <uint32_t *>moved_buffer(self.numbers)
+        lookup.buckets = <SlotBucket *>moved_buffer(lookup.buckets)
+        for number in range(first * BUCKETS_PER_ROW, min(past * BUCKETS_PER_ROW, lookup.bucket_count)):
+            lookup.buckets[number].slots = <Slot *>moved_buffer(lookup.buckets[number].slots)
+        for number in range(first, min(past, <size_t>self.row_count)):
             row = &self.rows[number]
             row.buffer = <uint8_t *>moved_buffer(row.buffer)
-            for position in range(row.count if self.has_long_members and buckets else 0):
+            for position in range(row.count if self.long_bytes else 0):
                 member = _member_at(row, position)
-                if member[0] == LONG_MEMBER and should_move(_read_pointer(member)):
-                    moved = moved_shared_key(buckets, _read_pointer(member))
+                if member[0] == LONG_MEMBER:
+                    moved = moved_object(_read_pointer(member))
                     memcpy(member + 1, &moved, POINTER_BYTES)
-        return first + count < self.row_count
+        return past < <size_t>self.row_count
 
     def free_rows(self, Py_ssize_t rows):
         cdef Row *row
+        cdef Py_ssize_t kept_bytes = self.long_bytes - rows * FREED_BYTES_PER_ROW
         for _ in range(min(rows, self.row_count)):
+            self.has_lookup = False
             row = &self.rows[self.row_count - 1]
-            self.release(row, 0, row.count)
+            while row.count and self.long_bytes:
+                if self.long_bytes < kept_bytes:
+                    return True
+                self.release(row, row.count - 1, row.count)
+                row.count -= 1
+                self.count -= 1
             self.count -= row.count
             self.delete_row(self.row_count - 1)
+            for _ in range(min(<uint32_t>BUCKETS_PER_ROW, self.lookup.bucket_count)):
+                _drop_last_bucket(&self.lookup)
         return self.row_count > 0
 
     def row_lengths(self):
@@ -465,7 +504,7 @@ cdef class ScoreIndex:
     def at(self, Py_ssize_t rank):
         cdef uint32_t position
         cdef Py_ssize_t number = self.locate(rank, &position)
-        return _text_of(_member_at(&self.rows[number], position)), _scores(&self.rows[number])[position]
+        return _pair_at(&self.rows[number], position)
 
     def pairs(self, Py_ssize_t first, Py_ssize_t past):
         cdef uint32_t position
@@ -476,7 +515,7 @@ cdef class ScoreIndex:
         while first < past:
             row = &self.rows[number]
             while position < row.count and first < past:
-                found.append((_text_of(_member_at(row, position)), _scores(row)[position]))
+                found.append(_pair_at(row, position))
                 position += 1
                 first += 1
             position = 0
@@ -523,69 +562,17 @@ cdef class ScoreIndex:
                 position = row.count if is_reversed else 0
             position -= is_reversed
             text = _content_of(_member_at(row, position), &length)
-            at = put_member(at, text, length, _scores(row)[position], scores_resp)
+            at = put_reply_member(at, text, length, _scores(row)[position], scores_resp)
             position += not is_reversed
         return PyBytes_FromStringAndSize(<char *>scratch.start, at - <char *>scratch.start)
 
+    def __len__(self):
+        return self.count
+
     def size_bytes(self):
-        return self.buffer_bytes + self.row_capacity * sizeof(Row)
+        cdef size_t size = sizeof(ScoreIndex) + self.buffer_bytes + self.long_bytes
+        size += self.row_capacity * (sizeof(Row) + sizeof(uint32_t))
+        return size + self.lookup.bucket_capacity * sizeof(SlotBucket) + self.lookup.slot_capacity * sizeof(Slot)
 
 
-cdef class ScoreIndexBuilder:
-    """Builds an index from entries in descending order."""
-
-    cdef list rows
-    cdef list row
-    cdef double last_score
-    cdef bytes last_member
-    cdef bint is_descending
-
-    def __init__(self):
-        self.rows = untracked([])
-        self.row = []
-        self.last_member = b""
-        self.is_descending = True
-
-    def add(self, double score, bytes member not None):
-        self.append((member, score), member, score)
-
-    def extend(self, list pairs not None):
-        for pair in pairs:
-            member, score = <tuple?>pair
-            self.append(pair, <bytes?>member, score)
-
-    cdef int append(self, tuple pair, bytes member, double score) except -1:
-        if self.row or self.rows:
-            if score > self.last_score or (score == self.last_score and member > self.last_member):
-                self.is_descending = False
-        self.last_score = score
-        self.last_member = member
-        self.row.append(pair)
-        return self.end_row() if len(self.row) == ROW_BUILT else 0
-
-    cdef int end_row(self) except -1:
-        # Pack the current row.
-        cdef ScoreIndex row = ScoreIndex()
-        self.row.reverse()
-        row.build(self.row)
-        self.rows.append(row)
-        self.row = []
-        return 0
-
-    def finish(self):
-        cdef ScoreIndex result = ScoreIndex()
-        cdef ScoreIndex part
-        if self.row:
-            self.end_row()
-        if not self.is_descending:
-            pairs = [(score, member) for part in self.rows for member, score in part.pairs(0, part.count)]
-            result.build([(member, score) for score, member in sorted(pairs)])
-            return result
-        while self.rows:
-            part = self.rows.pop()
-            result.insert_row(result.row_count)[0] = part.rows[0]
-            result.count += part.count
-            result.buffer_bytes += part.buffer_bytes
-            result.has_long_members |= part.has_long_members
-            part.row_count = 0  # the result owns the row now
-        return result
+include "score_members.pxi"

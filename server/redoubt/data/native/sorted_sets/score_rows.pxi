@@ -3,11 +3,11 @@
 cdef enum:
     # The length byte of a member that is a separate object.
     LONG_MEMBER = 255
-    # Up to this length, a second copy takes no more memory than an object and two references.
-    _COPIED_MAX = 64
     POINTER_BYTES = 8
     # The size of a score and an offset.
     INDEX_BYTES = 12
+    # The bits above an offset hold the same bits of the member's hash.
+    OFFSET_MASK = (1 << 18) - 1
 
 
 cdef struct Row:
@@ -18,6 +18,8 @@ cdef struct Row:
     uint32_t used
     uint32_t gap_bytes
     uint32_t size
+    # Unlike its number, the ID of a row never changes.
+    uint32_t id
     # The score of the last entry, cached so that the search for a row does not read the buffers.
     double last
     # A node of the Fenwick tree over the row lengths.
@@ -33,7 +35,7 @@ cdef inline uint32_t *_offsets(const Row *row) noexcept nogil:
 
 
 cdef inline uint8_t *_member_at(const Row *row, uint32_t position) noexcept nogil:
-    return row.buffer + INDEX_BYTES * <size_t>row.capacity + _offsets(row)[position]
+    return row.buffer + INDEX_BYTES * <size_t>row.capacity + (_offsets(row)[position] & OFFSET_MASK)
 
 
 cdef inline uint32_t _length_of(const uint8_t *member) noexcept nogil:
@@ -50,6 +52,24 @@ cdef inline bytes _text_of(const uint8_t *member):
     if member[0] == LONG_MEMBER:
         return <bytes>_read_pointer(member)
     return PyBytes_FromStringAndSize(<const char *>member + 1, member[0])
+
+
+cdef inline tuple _pair_at(const Row *row, uint32_t position):
+    return _text_of(_member_at(row, position)), _scores(row)[position]
+
+
+cdef inline uint32_t _hash_of(const uint8_t *member) noexcept:
+    if member[0] == LONG_MEMBER:
+        return <uint32_t>PyObject_Hash(<object>_read_pointer(member))
+    return <uint32_t>hash_bytes(member + 1, member[0])
+
+
+cdef inline uint32_t _stored_bytes(bytes member) noexcept:
+    return 1 + (PyBytes_GET_SIZE(member) if PyBytes_GET_SIZE(member) < LONG_MEMBER else POINTER_BYTES)
+
+
+cdef inline uint32_t _live_bytes(const Row *row) noexcept nogil:
+    return row.used - row.gap_bytes
 
 
 cdef inline const char *_content_of(const uint8_t *member, Py_ssize_t *length) noexcept:
@@ -84,7 +104,7 @@ cdef int _append_entries(Row *target, const Row *source, uint32_t first, uint32_
         member = _member_at(source, position)
         length = _length_of(member)
         memmove(members + target.used, member, length)
-        _offsets(target)[target.count] = target.used
+        _offsets(target)[target.count] = _offsets(source)[position] & ~OFFSET_MASK | target.used
         target.used += length
         target.count += 1
     if first < past:
@@ -106,3 +126,14 @@ cdef inline void _shift(Row *row, uint32_t target, uint32_t source, uint32_t cou
     # Move the scores and the offsets of some entries.
     memmove(_scores(row) + target, _scores(row) + source, count * sizeof(double))
     memmove(_offsets(row) + target, _offsets(row) + source, count * sizeof(uint32_t))
+
+
+cdef inline size_t _grown_capacity(size_t capacity) noexcept nogil:
+    return capacity + (capacity >> 1) + 1
+
+
+cdef void *_grown_array(void *items, size_t size) except NULL:
+    items = PyMem_Realloc(items, size)
+    if items == NULL:
+        raise MemoryError
+    return move_to_mapping(items, size, PyMem_Realloc)

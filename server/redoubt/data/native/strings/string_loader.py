@@ -8,8 +8,15 @@ because the library cannot decode incrementally. This twin collects the chunks a
 from __future__ import annotations
 
 import struct
+from contextlib import suppress
+from io import BytesIO
+from math import isnan
+from typing import Any, Final
 
 import lzf
+
+# A batch of records ends once its strings have this size, and has no string of this length.
+RECORD_BYTES_MAX: Final = 16384
 
 
 def decompressed(data: bytes, start: int, past: int, length: int) -> bytes | None:
@@ -28,6 +35,65 @@ def double_at(data: bytes, at: int) -> float:
     """Read a little-endian binary double, which must lie within the data."""
     number: float = struct.unpack_from("<d", data, at)[0]
     return number
+
+
+def read_records(data: bytes, at: int, layout: bytes, count_max: int, items: list[Any]) -> int:
+    """Append the items of up to `count_max` records, and return the position after the last record.
+
+    `layout` has a letter for each item of a record: a string (s), a length (l), a binary double (d), a time
+    (t) or a stream ID (i). This stops before a record that is incomplete or invalid, or has a long string.
+    """
+    stream, text_bytes = BytesIO(data), 0
+    stream.seek(at)
+    with suppress(ValueError):
+        while count_max > 0 and text_bytes < RECORD_BYTES_MAX:
+            record = [_item(stream, chr(letter)) for letter in layout]
+            text_bytes += sum([len(item) for item in record if isinstance(item, bytes)])
+            items += record
+            at, count_max = stream.tell(), count_max - 1
+    return at
+
+
+def _item(stream: BytesIO, letter: str) -> bytes | int | float:
+    if letter == "s":
+        return _string(stream)
+    if letter == "l":
+        return _length(stream)
+    if letter == "i":
+        return int.from_bytes(_take(stream, 16), "big")
+    number = (integer_at if letter == "t" else double_at)(_take(stream, 8), 0)
+    if isnan(number):
+        raise ValueError
+    return number
+
+
+def _string(stream: BytesIO) -> bytes:
+    first = _take(stream, 1)[0]
+    if 0xC0 <= first <= 0xC2:
+        return b"%d" % int.from_bytes(_take(stream, 1 << first - 0xC0), "little", signed=True)
+    if first != 0xC3:
+        stream.seek(-1, 1)
+        return _take(stream, _length(stream))
+    stored, length = _length(stream), _length(stream)
+    text = decompressed(_take(stream, stored), 0, stored, length) if 0 < length < RECORD_BYTES_MAX else None
+    if text is None:
+        raise ValueError
+    return text
+
+
+def _length(stream: BytesIO) -> int:
+    first = _take(stream, 1)[0]
+    if first < 0x80:
+        return first if first < 0x40 else (first & 0x3F) << 8 | _take(stream, 1)[0]
+    if first > 0x81:
+        raise ValueError
+    return int.from_bytes(_take(stream, 4 << first - 0x80), "big")
+
+
+def _take(stream: BytesIO, size: int) -> bytes:
+    if size >= RECORD_BYTES_MAX or len(taken := stream.read(size)) < size:
+        raise ValueError
+    return taken
 
 
 class StringLoader:

@@ -13,7 +13,9 @@ An LZF stream is a sequence of runs. Each run starts with a control byte:
 cimport cython
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
 from libc.stdint cimport int64_t, uint8_t, uint64_t
-from libc.string cimport memcpy, memmove
+from libc.string cimport memcpy, memmove, memset
+
+from redoubt.data.native.listpacks.listpack_codec cimport DIGITS_MAX, write_integer
 
 cdef enum:
     LITERALS_MAX = 32
@@ -135,6 +137,9 @@ cdef inline void _repeat(uint8_t *to, size_t distance, size_t length, size_t roo
     # Copy a back-reference, which may overlap its own output. All `room` bytes may be overwritten.
     cdef const uint8_t *source = to - distance
     cdef size_t at = 0
+    if distance == 1:
+        memset(to, source[0], length)
+        return
     if distance < WORD_BYTES or room < length + 2 * WORD_BYTES:
         for at in range(length):
             to[at] = source[at]
@@ -143,3 +148,6 @@ cdef inline void _repeat(uint8_t *to, size_t distance, size_t length, size_t roo
         memcpy(to + at, source + at, WORD_BYTES)
         memcpy(to + at + WORD_BYTES, source + at + WORD_BYTES, WORD_BYTES)
         at += 2 * WORD_BYTES
+
+
+include "rdb_records.pxi"

@@ -268,7 +268,9 @@ def test_both_pools_choose_the_same_victims_over_many_rounds(size: int) -> None:
 
 
 @needs_kernels
-@given(st.lists(st.tuples(KEYS, st.sampled_from([0, 1, 230, 239, 240, 241, 242, 300])), max_size=10))
+@given(
+    st.lists(st.tuples(KEYS, st.sampled_from([0, 1, 230, 239, 240, 241, 242, 300, 4082, 4083])), max_size=10)
+)
 def test_a_hash_reads_back_the_same_whether_it_is_stored_inline_or_as_an_object(
     sizes: list[tuple[bytes, int]],
 ) -> None:
@@ -277,8 +279,8 @@ def test_a_hash_reads_back_the_same_whether_it_is_stored_inline_or_as_an_object(
         module.set_inline_codec(inlined, from_inline)
         values: Any = module.Entries()
         for key, size in sizes:
-            values[key] = Hash(listpack.build([b"f", b"v" * size]))
-        stored.append([(key, value.packed) for key, value in values.items()])
+            module.put(values, key, Hash(listpack.build([b"f", b"v" * size])), len(values) + size & 1, None)
+        stored.append([(key, value.packed) for key, value in values.shallow_copy().items()])
     assert stored[0] == stored[1]
 
 
@@ -306,12 +308,15 @@ def test_both_forms_scan_the_same_keys(size: int, first: int, count: int, patter
     assert results[0] == results[1]
 
 
-@given(st.lists(st.tuples(st.binary(max_size=2), st.floats(allow_nan=False))), st.integers(1, 5))
-def test_add_scores_fills_the_buckets_up_to_the_first_duplicate(pairs, bucket_count):
+@given(st.dictionaries(KEYS, st.integers(0, 2)), st.integers(1, 5))
+def test_a_fingerprint_and_a_time_lead_back_to_the_key(dues, bucket_count):
     buckets = [SimpleNamespace(values=entries.Entries()) for _ in range(bucket_count)]
-    added = entries.add_scores(buckets, pairs)
-    assert added == sum(len(bucket.values) for bucket in buckets) == len(dict(pairs[: added + 1]))
-    assert all(entries.bucket_in(buckets, member).values[member] == score for member, score in pairs[:added])
+    for key, due_ms in dues.items():
+        entries.put(entries.bucket_in(buckets, key).values, key, b"", due_ms, None)
+    for key, due_ms in dues.items():
+        fingerprint = entries.fingerprint_of(key)
+        assert fingerprint == twin_of(entries).fingerprint_of(key)
+        assert entries.expiring_keys(buckets, fingerprint, 1) == [key] * (due_ms == 1)
 
 
 def test_a_scan_step_never_ends_between_keys_with_the_same_position() -> None:
@@ -338,16 +343,6 @@ def test_the_caller_frees_a_long_string_and_the_bucket_frees_a_shorter_one() -> 
     assert entries.put(values, b"k", text[1:], 5, None) == (text, 0)
     assert entries.discard(values, b"k") == 2 * size_of_length(entries.MEASURED_MAX) + 1
     assert sys.getrefcount(text) == references
-
-
-@given(st.lists(st.sampled_from([b"", b"a", b"b" * 8, b"c" * 100, b"d" * 300])))
-def test_a_shared_key_is_added_once_and_is_found_like_any_other(keys):
-    for module in (entries, twin_of(entries)):
-        values = module.Entries()
-        for number, key in enumerate(keys):
-            assert module.add_shared(values, key, number) == (key not in keys[:number])
-        assert all(stored is key for stored, key in zip(values, dict.fromkeys(keys), strict=True))
-        assert all(values.pop(bytes(bytearray(key)), None) == keys.index(key) for key in set(keys))
 
 
 @pytest.mark.skipif(not entries.IS_PACKED, reason="the twin has no packed buffer")

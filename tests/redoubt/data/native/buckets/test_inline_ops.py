@@ -16,12 +16,14 @@ from redoubt.data.native.buckets import entries, inline_ops
 from redoubt.data.native.listpacks import list_ops, listpack_ops
 from redoubt.data.native.sorted_sets import packed_scores
 from redoubt.data.types.inline import from_inline, inlined
+from redoubt.data.types.value import size_of_packed
 from tests.redoubt.twins import needs_kernels, twin_of
 
 pytestmark = needs_kernels
 
 KEY = b"key"
-PACK_BYTES_MAX = 254
+PACK_BYTES_MAX = 4096
+INTSET_BYTES_MAX = 254
 TEXT_BYTES_MAX = 240
 INTEGERS = st.integers(-3, 3) | st.builds(
     lambda bits, sign, offset: max(-(2**63), min(2**63 - 1, sign * 2**bits + offset)),
@@ -68,15 +70,16 @@ class Collection:
         if actual is None:
             assert may_decline or len(pack) > PACK_BYTES_MAX
         else:
-            assert actual == (result, len(pack) - len(self.pack))
+            assert actual == (result, size_of_packed(len(pack)) - size_of_packed(len(self.pack)))
             self.pack = pack
-        assert self.values[KEY].inlined() == self.kind + self.pack
+        assert inlined(self.values[KEY]) == (self.kind[0], self.pack)
         assert (self.values[b"before"], self.values[b"after"]) == (b"1", b"2")
 
 
 @given(st.lists(st.tuples(st.none() | TEXTS, st.booleans()), max_size=12))
 @example([(b"x" * 237, True), (b"", True), (b"", False), (None, True), (b"a", True), (b"a", True)])
 @example([(b"x" * 240, True), (None, True), (b"x" * 238, True), (b"a", True)])
+@example([(b"x" * 4083, True), (b"x" * 4082, True), (b"", True), (None, True), (b"x" * 4097, True)])
 def test_a_list_matches_the_python_listpack(steps: list[tuple[bytes | None, bool]]) -> None:
     model, stored = twin_of(list_ops), Collection(b"l", listpack.build([b"f"]))
     for text, is_first in steps:
@@ -87,9 +90,10 @@ def test_a_list_matches_the_python_listpack(steps: list[tuple[bytes | None, bool
             assert (actual is None) == (count == 1)
             stored.check(actual, popped, packs[0], may_decline=count == 1)
         else:
-            model.push(packs, 0, text, is_first, 1000)
-            actual = inline_ops.push(stored.values, KEY, text, is_first)
-            stored.check(actual, count + 1, packs[0], may_decline=len(text) > TEXT_BYTES_MAX)
+            model.push(packs, 0, text, is_first, 10_000)
+            actual = inline_ops.push(stored.values, KEY, text, is_first, 5)
+            stored.check(actual, count + 1, packs[0], may_decline=count == 5)
+            assert listpack.length(stored.pack) <= 5
 
 
 @given(st.lists(st.tuples(TEXTS, TEXTS), max_size=12))
@@ -122,7 +126,9 @@ def test_a_set_of_integers_matches_the_python_intset(initial: list[int], numbers
         is_new = not intset.has(stored.pack, number)
         pack = intset.added(stored.pack, number) if is_new else stored.pack
         actual = inline_ops.add_member(stored.values, KEY, b"%d" % number)
-        stored.check(actual, is_new, pack, may_decline=pack[0] != stored.pack[0])
+        stored.check(
+            actual, is_new, pack, may_decline=pack[0] != stored.pack[0] or len(pack) > INTSET_BYTES_MAX
+        )
     assert inline_ops.add_member(stored.values, KEY, b"007") is None
 
 
@@ -152,7 +158,8 @@ def test_the_kernel_and_its_twin_decline_absent_keys_and_return_objects(
     values: Any = entries.Entries()
     values[KEY] = stored = object()
     for name, *arguments in (
-        ("push", text, is_first),
+        ("push", text, is_first, 0),
+        ("exchange_bit", 0, 1),
         ("pop", is_first),
         ("field", text),
         ("put_field", text, text),
@@ -163,3 +170,17 @@ def test_the_kernel_and_its_twin_decline_absent_keys_and_return_objects(
         expected = getattr(twin_of(inline_ops), name)(values, key, *arguments)
         assert getattr(inline_ops, name)(values, key, *arguments) is expected
     assert list(values.items()) == [(KEY, stored)]
+
+
+@given(st.sampled_from([1, 254, 255, 1024]), st.lists(st.tuples(st.integers(-9, 1), st.integers(0, 1))))
+def test_a_bit_changes_only_within_the_string_and_not_in_a_copy(length, steps):
+    stored, model = Collection(b"g", bytes(length)), ["0"] * 8 * length
+    copy = stored.values.shallow_copy()
+    for distance, bit in steps:
+        offset = max(8 * length + distance, 0)
+        old = inline_ops.exchange_bit(stored.values, KEY, offset, bit)
+        assert old == (int(model[offset]) if distance < 0 else None)
+        if distance < 0:
+            model[offset] = str(bit)
+    assert stored.values[KEY].content() == int("".join(model), 2).to_bytes(length)
+    assert copy[KEY].content() == bytes(length)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 from random import Random
 from typing import Any
 
@@ -82,8 +83,9 @@ def test_rows_divide_and_come_together_without_losing_an_entry(seed: int) -> Non
 
 def test_entries_in_order_are_taken_as_they_are() -> None:
     entries = [(float(number // 3), b"%06d" % number) for number in range(3000)]
-    made = ScoreIndex()
-    made.build([(member, score) for score, member in entries])
+    builder = ScoreIndexBuilder()
+    builder.extend(swapped(entries[::-1]))
+    made = builder.finish()
     assert made.pairs(0, 3000) == swapped(entries)
     assert made.pairs(1500, 1500) == []
     assert [made.rank_of(*entry) for entry in entries[::500]] == list(range(0, 3000, 500))
@@ -103,14 +105,14 @@ def test_a_bulk_load_equals_single_inserts(way: str, count: int) -> None:
     if way != "shuffled":
         entries.sort(reverse=way == "falling")
     arriving = ScoreIndexBuilder()
-    for entry in entries[:100]:
-        arriving.add(*entry)
+    arriving.extend_flat([item for pair in swapped(entries[:100]) for item in pair])
     arriving.extend([(member, score) for score, member in entries[100:]])
     made, model = arriving.finish(), filled(entries)
     assert made.count == model.count == count
     assert made.pairs(0, count) == model.pairs(0, count)
     assert all(0 < length <= score_index.ROW_MAX for length in rows_of(made))
-    assert made.remove(*entries[0]) is entries[0][1]
+    assert arriving.duplicate is None
+    assert [(score_index.score_of(made, member), member) for _, member in entries] == entries
 
 
 @pytest.mark.parametrize("is_lowest", [True, False])
@@ -148,7 +150,7 @@ def random_call(random: Random, order: Any, number: int) -> tuple[Any, ...]:
         member, score = order.at(first)
         calls += [("move", score, new_score, member), ("move", score, score + random.uniform(-2, 2), member)]
         calls += [("at", first), ("remove", score, member), ("rank_of", score, member), ("pop", is_set)]
-        calls += [("cut", first, past), ("peek_members", random.randint(0, 1), is_set), ("free_rows", 0)]
+        calls += [("cut", first, past), ("free_rows", 0)]
     return random.choice(calls)
 
 
@@ -156,22 +158,20 @@ def random_call(random: Random, order: Any, number: int) -> tuple[Any, ...]:
 @settings(max_examples=30)
 @given(
     st.sampled_from([0, 1, 383, 384, 385, 512, 513, 1024, 1025, 2000]),
-    st.sampled_from(["build", "add", "descending", "shuffled"]),
+    st.sampled_from(["ascending", "add", "descending", "shuffled"]),
     st.randoms(use_true_random=True),
 )
 def test_the_kernel_and_its_twin_return_the_same(count: int, way: str, random: Random) -> None:
     entries = [random_entry(random, number) for number in range(count)]
-    if way in ("build", "descending"):
+    if way in ("ascending", "descending"):
         entries.sort(reverse=way == "descending")
     orders = []
     for module in (score_index, twin_of(score_index)):
-        target = module.ScoreIndex() if way in ("build", "add") else module.ScoreIndexBuilder()
-        if way == "build":
-            target.build([(member, score) for score, member in entries])
-        else:
-            for entry in entries:
-                target.add(*entry)
-        orders.append(target if way in ("build", "add") else target.finish())
+        builder = module.ScoreIndexBuilder()
+        builder.extend([] if way == "add" else swapped(entries))
+        orders.append(builder.finish())
+        for entry in entries if way == "add" else []:
+            orders[-1].add(*entry)
     kernel, twin = orders
     for number in range(count, count + 80):
         name, *arguments = random_call(random, twin, number)
@@ -180,5 +180,85 @@ def test_the_kernel_and_its_twin_return_the_same(count: int, way: str, random: R
     assert repr(kernel.pairs(0, kernel.count)) == repr(twin.pairs(0, twin.count))  # repr shows the sign of 0
     for order in orders:
         rows = len(order.row_lengths())
-        assert not order.move_rows(0, rows, [])
+        assert not order.move_rows(0, rows)
         assert [order.free_rows(1) for _ in range(rows)] == [left > 0 for left in reversed(range(rows))]
+
+
+def scanned(index: ScoreIndex, count: int) -> list[tuple[bytes, float]]:
+    cursor, found = score_index.scan_members(index, 0, count)
+    while cursor:
+        cursor, pairs = score_index.scan_members(index, cursor, count)
+        found += pairs
+    return found
+
+
+def check_members(index: ScoreIndex, model: dict[bytes, float]) -> None:
+    ordered = sorted(model.items(), key=lambda pair: pair[::-1])
+    score_index.prefetch_members(index, [[], [b"missing"], *[[member] for member in model]])
+    assert index.pairs(0, len(index)) == ordered
+    assert [score_index.rank_of_member(index, member) for member, _ in ordered] == list(range(len(model)))
+    assert sorted(scanned(index, 50)) == sorted(ordered)
+    assert score_index.rank_of_member(index, b"missing") == -1
+
+
+@pytest.mark.parametrize(("width", "scores"), [(0, 1), (0, 10_000), (250, 30)])
+def test_the_lookup_matches_a_dict_while_the_set_grows_and_shrinks(width: int, scores: int) -> None:
+    random, index, model = Random(scores), ScoreIndex(True), dict[bytes, float]()
+    for share_added in (0.95, 0.3, 0.9, 0.0):
+        for _ in range(4000):
+            number, score = random.randrange(4000), float(random.randrange(scores))
+            member = (b"%d" % number if number else b"").ljust(width + number % 7, b".")
+            if random.random() < share_added:
+                assert score_index.put_member(index, member, score) == model.get(member)
+                model[member] = score
+            elif number % 4 or len(model) < 3:
+                assert score_index.discard_member(index, member) == model.pop(member, None)
+            else:
+                first = random.randrange(len(model) - 2)
+                for gone, score in [*index.cut(first, first + 2), index.pop(number % 8 == 0)]:
+                    assert model.pop(gone) == score
+            assert score_index.score_of(index, member) == model.get(member)
+        check_members(index, model)
+    assert index.size_bytes() < 20_000
+
+
+def test_members_with_the_same_hash_stay_apart_in_one_row_and_in_two() -> None:
+    seen: dict[int, bytes] = {}
+    for one in map(b"%d".__mod__, itertools.count()):  # About 80,000 members contain such a pair.
+        if (other := seen.setdefault(hash(one) & 0xFFFFFFFF, one)) != one:
+            break
+    model = {one: 2001.0, other: 2000.0} | {b"m%d" % at: float(at) for at in range(1500, 0, -1)}
+    builder = ScoreIndexBuilder()
+    builder.extend(list(model.items()))
+    index = builder.finish()
+    for score in (2001.0, 0.0, 1999.0):
+        model[one] = score
+        score_index.put_member(index, one, score)
+        check_members(index, model)
+    assert sorted(scanned(index, 1)) == sorted(model.items())
+    assert score_index.discard_member(index, other) == model.pop(other)
+    assert score_index.score_of(index, other) is None
+    check_members(index, model)
+
+
+def test_a_scan_returns_each_lasting_member_once_while_the_lookup_resizes() -> None:
+    index, lasting = ScoreIndex(True), [b"%03d" % number for number in range(200)]
+    for member in lasting:
+        score_index.put_member(index, member, 0.0)
+    cursor, found = score_index.scan_members(index, 0, 20)
+    while cursor:
+        if not index.cut(len(lasting), len(index)):
+            for number in range(1500):
+                score_index.put_member(index, b"other%d" % number, 1.0)
+        cursor, pairs = score_index.scan_members(index, cursor, 20)
+        found += pairs
+    assert sorted(member for member, score in found if not score) == lasting
+
+
+@needs_kernels
+@pytest.mark.parametrize("length", [12, 64, 200])
+def test_a_member_is_stored_once(length: int) -> None:
+    index, random = ScoreIndex(True), Random(1)
+    for _ in range(5000):
+        score_index.put_member(index, random.randbytes(length), random.random())
+    assert index.size_bytes() / len(index) < 1.1 * length + 26

@@ -8,6 +8,7 @@ from hypothesis import strategies as st
 
 from redoubt.data.native.strings import string_loader
 from redoubt.data.native.strings.string_loader import StringLoader
+from redoubt.persist.codec.encoding import write_text
 from tests.redoubt.twins import needs_kernels, twin_of
 
 WORDS = st.one_of(st.binary(max_size=40), st.sampled_from([b"a" * 300, b"abc" * 50, b"the same again"]))
@@ -102,3 +103,27 @@ def test_the_kernel_and_its_twin_read_the_same_numbers(data, at) -> None:
     twin = twin_of(string_loader)
     assert string_loader.integer_at(data, at) == twin.integer_at(data, at)
     assert repr(string_loader.double_at(data, at)) == repr(twin.double_at(data, at))
+
+
+def encoded(text: bytes) -> bytes:
+    out: list[bytes] = []
+    write_text(text, True, out)
+    return b"".join(out)
+
+
+STRINGS = WORDS | st.integers(-(2**32), 2**32).map(b"%d".__mod__) | st.sampled_from([16383, 16384]).map(bytes)
+NOISE = st.binary(max_size=9) | st.sampled_from([b"\x80\0\0\0\1", b"\x81", b"\xc3", b"\xc4", b"\xff" * 8])
+
+
+@given(st.lists(STRINGS.map(encoded) | NOISE), st.text("sssldti", min_size=1, max_size=3), st.integers(0, 9))
+def test_records_end_where_those_of_the_twin_do(pieces, layout, count_max):
+    arguments, found, expected = (b"head" + b"".join(pieces), 4, layout.encode(), count_max), [], []
+    past = string_loader.read_records(*arguments, found)
+    assert (past, found) == (twin_of(string_loader).read_records(*arguments, expected), expected)
+
+
+@given(st.lists(WORDS | st.integers(-(2**32), 2**32).map(b"%d".__mod__), max_size=9))
+def test_records_hold_the_strings_that_were_written(texts):
+    found = []
+    string_loader.read_records(b"".join(map(encoded, texts)), 0, b"ss", 9, found)
+    assert found == texts[: len(texts) // 2 * 2]
