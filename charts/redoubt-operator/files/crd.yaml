@@ -2996,38 +2996,7 @@ spec:
               tieBreaker:
                 type: object
                 description: Failure domain and lease state of each member.
-                properties:
-                  version:
-                    type: integer
-                    description: Version of this record. Servers reject a lower version than they have.
-                  members:
-                    type: array
-                    description: One entry for each member.
-                    items:
-                      type: object
-                      properties:
-                        nodeId:
-                          type: string
-                          description: Cluster node ID of the member.
-                        pod:
-                          type: string
-                          description: Name of the Pod.
-                        podUid:
-                          type: string
-                          description: UID of the Pod.
-                        domain:
-                          type: string
-                          description: Node or zone that fails together with the member.
-                        state:
-                          type: string
-                          description: 'State of the member''s lease: Joining, Armed, Fencing, Fenced,
-                            Excluded.'
-                        masterEpoch:
-                          type: integer
-                          description: Config epoch under which an excluded member was a master.
-                        returning:
-                          type: boolean
-                          description: The next version readmits the member.
+                x-kubernetes-preserve-unknown-fields: true
               externalAddress:
                 type: string
                 description: '`HOST:PORT` seed address for external clients. Present only with `spec.expose`.'
@@ -6481,38 +6450,7 @@ spec:
               tieBreaker:
                 type: object
                 description: Failure domain and lease state of each member.
-                properties:
-                  version:
-                    type: integer
-                    description: Version of this record. Servers reject a lower version than they have.
-                  members:
-                    type: array
-                    description: One entry for each member.
-                    items:
-                      type: object
-                      properties:
-                        nodeId:
-                          type: string
-                          description: Cluster node ID of the member.
-                        pod:
-                          type: string
-                          description: Name of the Pod.
-                        podUid:
-                          type: string
-                          description: UID of the Pod.
-                        domain:
-                          type: string
-                          description: Node or zone that fails together with the member.
-                        state:
-                          type: string
-                          description: 'State of the member''s lease: Joining, Armed, Fencing, Fenced,
-                            Excluded.'
-                        masterEpoch:
-                          type: integer
-                          description: Config epoch under which an excluded member was a master.
-                        returning:
-                          type: boolean
-                          description: The next version readmits the member.
+                x-kubernetes-preserve-unknown-fields: true
               externalAddress:
                 type: string
                 description: '`HOST:PORT` seed address for external clients. Present only with `spec.expose`.'

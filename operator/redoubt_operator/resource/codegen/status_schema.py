@@ -9,7 +9,6 @@ from redoubt_operator.resource.codegen.autoscaling_schema import autoscaling_sch
 from redoubt_operator.resource.codegen.member_moves_schema import member_moves_schema
 from redoubt_operator.resource.codegen.scalar_schemas import number, text
 from redoubt_operator.resource.codegen.sites_schema import sites_status_schema
-from redoubt_operator.resource.codegen.tie_breaker_schema import tie_breaker_schema
 
 Schema = dict[str, Any]
 
@@ -59,7 +58,7 @@ def status_schema() -> Schema:
             "autoscaling": autoscaling_schema(),
             "cache": _cache_schema(),
             "sites": sites_status_schema(),
-            "tieBreaker": tie_breaker_schema(),
+            "tieBreaker": _tie_breaker_schema(),
             "externalAddress": text(
                 "`HOST:PORT` seed address for external clients. Present only with `spec.expose`."
             ),
@@ -103,6 +102,14 @@ def status_schema() -> Schema:
             "lastDataLossOverride": _last_override_schema(),
         }
     )
+
+
+def _tie_breaker_schema() -> Schema:
+    return {
+        "type": "object",
+        "description": "Failure domain and lease state of each member.",
+        "x-kubernetes-preserve-unknown-fields": True,
+    }
 
 
 def _remark_schemas() -> Schema:
