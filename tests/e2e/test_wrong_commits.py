@@ -63,6 +63,10 @@ def test_an_expansion_can_be_reverted_until_the_volumes_have_grown(platform):
         platform.kubectl("patch", "storageclass", name, "-p", json.dumps({"allowVolumeExpansion": True}))
         deployment.apply(**stored(size="100Gi"))
         wait_for_problem(deployment, "spec.storage.size")
+        deployment.apply(**stored(size="100Gi"), replicasPerShard=2)
+        deployment.wait_until(
+            lambda: deployment.status("members") == "1/2", TIMEOUT_S, "a new replica gets the earlier size"
+        )
         settle(deployment, stored())
         deployment.apply(**stored(size="2Gi"))  # No driver expands these volumes.
         expanding = ("True", "Expanding 2 volumes to spec.storage.size.")

@@ -80,6 +80,7 @@ UNWORKABLE: dict[str, Any] = {
 CONTEXTS: dict[str, dict[str, Any]] = {
     "*.persistentVolumeClaims.*": {"storage": {"size": "64Mi"}},
     "placement.zoneKey": {"placement": {"spread": {"zones": "Required"}}},
+    "placement.spread.zones": {"placement": {"zoneKey": "missing"}},
     "placement.*": {"replicasPerShard": 5},
     "replicasPerShard": {"placement": {"antiAffinity": "Required"}},
     "expose.type": {"expose": {"gateway": {"name": "missing", "domain": "chaos.invalid"}}, "tls": TLS},

@@ -116,12 +116,12 @@ def disruption_budget(meta: ClusterMeta, shard: int, available_min: int) -> Mani
     return manifest
 
 
-def claim(spec: ClusterSpec, meta: ClusterMeta, shard: int, serial: int) -> Manifest:
-    """Build the PersistentVolumeClaim of one member. `spec.storage` must be set."""
+def claim(spec: ClusterSpec, meta: ClusterMeta, shard: int, serial: int, size: str = "") -> Manifest:
+    """Build the PersistentVolumeClaim of one member from `spec.storage`, optionally with another size."""
     assert spec.storage is not None
     wanted: dict[str, Any] = {
         "accessModes": ["ReadWriteOnce"],
-        "resources": {"requests": {"storage": spec.storage.size}},
+        "resources": {"requests": {"storage": size or spec.storage.size}},
     }
     if spec.storage.class_name is not None:
         wanted["storageClassName"] = spec.storage.class_name

@@ -28,6 +28,7 @@ from redoubt_operator.plan.failover.candidates import is_on_cordoned_node, zone_
 from redoubt_operator.plan.manifests import objects, pods
 from redoubt_operator.plan.manifests.pods import GRACE_PERIOD_S
 from redoubt_operator.plan.owned.disruption_budgets import allows_eviction
+from redoubt_operator.plan.owned.volumes import attainable_size
 from redoubt_operator.resource.spec import ClusterSpec
 
 RETURN_GRACE_S: Final = 30.0  # How long to wait for a terminating Pod beyond its grace period.
@@ -299,7 +300,7 @@ def _create_new(
 ) -> None:
     claim_name = ""
     if spec.storage is not None:
-        manifest = objects.claim(spec, view.seen.meta, shard.index, serial)
+        manifest = objects.claim(spec, view.seen.meta, shard.index, serial, attainable_size(view, shard))
         claim_name = names.volume_name(view.seen.meta.name, shard.index, serial)
         draft.do(CreateClaim(manifest, because, shard.index), WAITING_S)
     _create(spec, view, shard, serial, claim_name, because, draft)

@@ -12,12 +12,13 @@ from redoubt_operator.model.conditions import Reconciling
 from redoubt_operator.model.observation import Claim
 from redoubt_operator.plan.core.conditions import age_s
 from redoubt_operator.plan.core.draft import UNHURRIED_S, WAITING_S, Blocker, Draft
-from redoubt_operator.plan.core.view import ClusterView, matches_storage
+from redoubt_operator.plan.core.view import ClusterView, Shard, matches_storage
 from redoubt_operator.plan.manifests import objects
 from redoubt_operator.resource import quantity
 from redoubt_operator.resource.spec import ClusterSpec, Reclaim
 
 EXPANSION_S: Final = 300.0  # A cloud disk and its file system grow within about two minutes.
+SIZE_LIMITS: Final = ("requests.storage=", "per PersistentVolumeClaim is")  # Phrases of the API server.
 
 
 def reconcile_volumes(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: float) -> None:
@@ -47,6 +48,16 @@ def provisioned_size(view: ClusterView) -> str:
     claims = (one for shard in on_volumes for one in shard.claims if not one.is_blank)
     sizes = (size for one in claims for size in (one.size_requested, one.size_actual) if size)
     return min(sizes, key=_bytes, default="0")
+
+
+def attainable_size(view: ClusterView, shard: Shard) -> str:
+    """Return the size of a shard's volumes while a quota or a LimitRange refuses their expansion, or "".
+
+    A new claim of the requested size would be refused too, and leave the shard without its replica.
+    """
+    refused = {one.subject for one in view.seen.api_refusals if any(text in one.text for text in SIZE_LIMITS)}
+    sizes = (one.size_requested for one in shard.claims if f"PersistentVolumeClaim {one.name}" in refused)
+    return max(sizes, key=_bytes, default="")
 
 
 def _bytes(size: str) -> int:
