@@ -48,6 +48,10 @@ from testbed.pods.shard import Shard, running_shard, serve_all_slots, wait_until
 SECTION: Final = "CPU time in a Pod"
 OURS: Final = "Redoubt"
 BASELINE: Final = "Baseline"
+SINGLE: Final = "single requests"
+PIPELINED: Final = "pipelined requests"
+SNAPSHOTS: Final = "snapshots"
+KINDS: Final = (SINGLE, PIPELINED, SNAPSHOTS)
 BURSTS: Final = 12
 WARM_UP_BURSTS: Final = 2
 # A poll costs CPU time too.
@@ -214,12 +218,24 @@ def table(samples: list[Sample]) -> str:
         ratios[title] = ratio_of(cells[OURS], *(cells[name] for name in REFERENCES))
         work = title[0] + " (held out)" * (title in unseen)
         rows.append(row_of([work, title[1], *cells.values(), ratio_cell(ratios[title])]))
-    for label, titles in (("the held-out rows", ratios.keys() & unseen), ("all rows", set(ratios))):
+    groups = {kind: {title for title in ratios if kind_of(title[0]) == kind} for kind in KINDS}
+    groups = {kind: titles for kind, titles in groups.items() if len(titles) < len(ratios)}
+    groups |= {"the held-out rows": ratios.keys() & unseen, "all rows": set(ratios)}
+    for label, titles in groups.items():
         if titles:
             mean = geometric_mean(ratios[title] for title in titles)
             rows.append(row_of([f"Geometric mean of {label}", *[""] * (1 + len(names)), ratio_cell(mean)]))
     head = ["Work", "Pod", *(f"{display_name(name)} µs" for name in names), "Ratio"]
     return "\n".join(table_of(row_of(head), rows))
+
+
+def kind_of(work: str) -> str:
+    """Return the mean that includes a row. A new connection is not a request, and has its own goal."""
+    if work.startswith("Connect"):
+        return ""
+    if work.endswith("per key"):
+        return SNAPSHOTS
+    return PIPELINED if work.startswith("Pipelined") else SINGLE
 
 
 if __name__ == "__main__":

@@ -11,11 +11,18 @@ from statistics import geometric_mean
 import pytest
 
 from bench import server
-from bench.chart import PAGE
+from bench.chart import PAGE, rows_in
 from bench.support.search.rows import Row, table
 
 RATIO = re.compile(r"\*\*(\d+\.\d\d)x\*\*")
 TABLE = re.compile(r"(?:^\|.*\n)+", re.M)
+MEANS = {
+    "single requests": "^(?!Pipelined|BGSAVE|Full sync|Connect)",
+    "pipelined requests": "^Pipelined",
+    "snapshots": "^(BGSAVE|Full sync)",
+    "the held-out rows": "held out",
+    "all rows": "",
+}
 
 
 def number_in(cell: str) -> float:
@@ -32,8 +39,8 @@ def expected_ratio(cell: str, row: dict[str, str], rows: list[dict[str, str]]) -
     if rates := re.match(r"([\d,]+) \(([\d,]+)\)", cell):
         return number_in(rates[1]) / number_in(rates[2])
     if row.get("Work", "").startswith("Geometric mean"):
-        suffix = "(held out)" if "held-out" in row["Work"] else ""
-        return geometric_mean(quotient_of(one) for one in rows if one["Redoubt µs"] and suffix in one["Work"])
+        matches = re.compile(MEANS[row["Work"].removeprefix("Geometric mean of ")]).search
+        return geometric_mean(quotient_of(one) for one in rows if one["Redoubt µs"] and matches(one["Work"]))
     return quotient_of(row)
 
 
@@ -54,6 +61,15 @@ def check_ratios(text: str) -> int:
 def test_the_published_ratios_follow_from_their_rows() -> None:
     page = PAGE.read_text()
     assert check_ratios(page) == len(RATIO.findall(page)) > 0
+
+
+@pytest.mark.parametrize("kind", ["single requests", "pipelined requests", "snapshots"])
+def test_the_readme_has_the_mean_and_the_worst_row_of_each_kind_of_work(kind: str) -> None:
+    rows = rows_in(PAGE.read_text(), "CPU time in a Pod")
+    ratios = [quotient_of(row) for row in rows if row["Redoubt µs"] and re.search(MEANS[kind], row["Work"])]
+    readme = (PAGE.parents[2] / "README.md").read_text()
+    [line] = [line for line in readme.splitlines() if line.startswith(f"| [CPU time of {kind}]")]
+    assert RATIO.findall(line) == [f"{geometric_mean(ratios):.2f}", f"{min(ratios):.2f}"]
 
 
 @pytest.mark.parametrize("cell", ["**2.00x**", "**0.75x**", "**0.51x**", "0.50"])

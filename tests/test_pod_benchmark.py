@@ -6,9 +6,11 @@ from dataclasses import replace
 
 import pytest
 
-from bench import pod, training
+from bench import cache_pauses, pod, training
 from bench.support.pod_rows import held_out, tuned
 from bench.support.pod_rows.row import Pod
+from testbed.pods.profile import NO_FAILURE_DETECTION, pod_profile
+from testbed.pods.shard import running_shard
 from testbed.processes import server_command
 
 
@@ -27,6 +29,17 @@ def test_the_rows_with_aof_and_tls_get_their_expected_replies():
 def test_the_training_shard_syncs_and_replicates(capfd):
     training.train_pod(short_rows(tuned.TRAFFIC, Pod()), bursts=1, synced_percent=0.1)
     assert "Full resync from master" in capfd.readouterr().out
+
+
+@pytest.mark.process
+def test_the_cache_benchmark_times_each_write_and_uses_keys_of_the_previous_phase():
+    with running_shard(pod_profile("replicated", overrides=NO_FAILURE_DETECTION)) as shard:
+        reads, writes = (cache_pauses.Waits(shard.master.process.pid) for _ in range(2))
+        phases = [list(cache_pauses.batches_of(phase, 500_000)) for phase in range(2)]
+        for batches in phases:
+            cache_pauses.run_phase(shard, iter(batches), reads, writes)
+        assert len(reads.cpu_ms) >= len(writes.cpu_ms) == sum(map(len, phases))
+        assert shard.master.counter("keyspace_hits") > 2000
 
 
 def test_a_third_of_the_rows_is_held_out():
