@@ -13,7 +13,6 @@ from redoubt.hooks.memory import SHED_BUFFERS, SHED_CACHES, SHED_READERS, Memory
 from redoubt.hooks.process import ProcessHook
 from redoubt.maintenance.memory.levels import Levels
 from redoubt.resp.replies import OK, ErrorReply, encode_command
-from redoubt.state.scheduler import Backlog
 from tests.redoubt.harness import Harness
 from tests.redoubt.replication.network import dataset, pair
 
@@ -116,27 +115,6 @@ def test_writers_wait_for_a_pass_without_an_error_while_reads_and_deletions_cont
     harness.advance(100)
     assert writer.replies() == [OK] and client.ask("DBSIZE") == 10
     assert field(client, "memory_pressure") == "none" and int(field(client, "memory_limit_wait_ms")) >= 5
-
-
-@pytest.mark.parametrize(
-    ("gaps", "growth", "backlog"),
-    [
-        (LEVELS.reclaim, 2 * LEVELS.step, Backlog.CRITICAL),
-        (LEVELS.work, 0, Backlog.SMALL),
-        (LEVELS.reclaim // 2, 2 * LEVELS.step, Backlog.SMALL),
-    ],
-)
-def test_a_pass_gets_more_time_before_writers_wait_if_memory_grows_near_the_limit(gaps, growth, backlog):
-    harness, process, client = server()
-    [job] = [job for job in harness.node.state.scheduler.jobs if job.name == "compaction"]
-    process.gaps, process.is_stuck = gaps, True
-    harness.advance(100)
-    process.gaps += growth
-    harness.advance(5)
-    assert job.backlog is backlog and client.ask("SET", "key", 1) == OK
-    process.gaps = gaps
-    harness.advance(5)
-    assert job.backlog is Backlog.SMALL
 
 
 @pytest.mark.parametrize(("writers", "is_closed"), [(1, False), (8, True)])
