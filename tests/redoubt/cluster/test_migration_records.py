@@ -135,7 +135,7 @@ def test_hashes_that_arrive_become_due_in_slices_as_they_are_by_then() -> None:
     main.store(keys[199], b"no hash")
     counts = [0]
     while continue_absorb(main):
-        counts.append(main.field_deadlines.count_due(NOW_MS + 1))
+        counts.append(len(main.field_deadlines.due(NOW_MS + 1, len(main))))
     assert max(after - before for before, after in pairwise(counts)) <= HASHES_PER_MERGE
     assert sorted(main.field_deadlines.due(NOW_MS + 1, 1000)) == sorted(keys[1:199])
     assert len(main.field_deadlines) == 198

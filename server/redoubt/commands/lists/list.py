@@ -279,6 +279,18 @@ def rpoplpush(ctx: Session, argv: list[bytes]) -> Reply:
 
 def _move(ctx: Session, source_key: bytes, target_key: bytes, from_first: bool, to_first: bool) -> Reply:
     """Move one element between two lists, which may be the same. Return None if the source is missing."""
+    db, now_ms = ctx.db, ctx.now_ms
+    # The time 0 leaves an expired target alone until the source is known to exist.
+    if source_key != target_key and fast_paths.list_length(db, target_key, 0, False) > 0:
+        text = fast_paths.pop(db, source_key, from_first, now_ms)
+        if text is not None:
+            limits = ctx.state.limits
+            if limits.allows_inline and fast_paths.push(db, target_key, text, to_first, limits, now_ms) > 0:
+                ctx.notify(EVENT_LIST, b"lpush" if to_first else b"rpush", target_key)
+            else:
+                _push_one(ctx, target_key, writable_list(ctx, target_key), text, to_first)
+            notify_popped(ctx, source_key, False, from_first)
+            return text
     source = writable_list(ctx, source_key)
     return None if source is None else move_from(ctx, source_key, source, target_key, from_first, to_first)
 

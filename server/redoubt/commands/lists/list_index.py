@@ -26,8 +26,10 @@ from redoubt.command_table.memory_use import Memory
 from redoubt.commands.arguments import SYNTAX_ERROR, Arguments, integer, is_keyword
 from redoubt.commands.lists.list import writable_list
 from redoubt.commands.lists.list_reply import range_reply
-from redoubt.commands.lookup import NO_SUCH_KEY, WRONG_TYPE, read
+from redoubt.commands.lookup import NO_SUCH_KEY, WRONG_TYPE, count_hit, read
 from redoubt.data.encodings.integers import INTEGER_MAX
+from redoubt.data.keyspace import fast_paths
+from redoubt.data.keyspace.fast_paths import NOT_HANDLED
 from redoubt.data.types.list import TextList
 from redoubt.resp.replies import OK, CommandError, ErrorReply, Reply
 
@@ -90,6 +92,10 @@ def lrange(ctx: Session, argv: list[bytes]) -> Reply:
     summary="Count the elements of a list.",
 )
 def llen(ctx: Session, argv: list[bytes]) -> Reply:
+    length = fast_paths.list_length(ctx.db, argv[1], ctx.now_ms, True)
+    if length != NOT_HANDLED:
+        count_hit(ctx, argv[1])
+        return length
     found = readable_list(ctx, argv[1])
     return 0 if found is None else found.total
 

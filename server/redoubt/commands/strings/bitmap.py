@@ -29,7 +29,7 @@ from redoubt.command_table.declare import (
 )
 from redoubt.command_table.memory_use import Memory
 from redoubt.commands.arguments import SYNTAX_ERROR, integer, is_keyword, upper
-from redoubt.commands.lookup import editable_text, read_text
+from redoubt.commands.lookup import count_hit, editable_text, read_text
 from redoubt.commands.strings.string_range import overwrite
 from redoubt.data.encodings.integers import INTEGER_MAX, parse_integer
 from redoubt.data.keyspace import fast_paths
@@ -125,6 +125,10 @@ def setbit(ctx: Session, argv: list[bytes]) -> Reply:
 )
 def getbit(ctx: Session, argv: list[bytes]) -> Reply:
     offset = bit_offset(ctx, argv[2])
+    bit = fast_paths.get_bit(ctx.db, argv[1], offset, ctx.now_ms)
+    if bit != NOT_HANDLED:
+        count_hit(ctx, argv[1])
+        return bit
     return read_field(buffer_of(read_text(ctx, argv[1])), offset, 1, False)
 
 

@@ -32,6 +32,7 @@ NOT_HANDLED: Final = -1
 _increase: Final[Callable[[Entries[Any], bytes, int], object]] = Entries.increase
 _push: Final = inline_ops.push
 _pop: Final = inline_ops.pop
+_list_length: Final = inline_ops.list_length
 _field: Final = inline_ops.field
 _put_field: Final = inline_ops.put_field
 _add_member: Final = inline_ops.add_member
@@ -84,6 +85,17 @@ def pop(db: Keyspace, key: bytes, is_first: bool, now_ms: int) -> bytes | None:
         return None
     _record_change(db, bucket, key, found[1], True)
     return cast(bytes, found[0])
+
+
+def list_length(db: Keyspace, key: bytes, now_ms: int, is_read: bool) -> int:
+    """Return the length of a list, or NOT_HANDLED. Without `is_read`, this is not an access."""
+    bucket = _bucket_of(db, key, now_ms, False)
+    found: object = None if bucket is None else _list_length(bucket.values, key)
+    if bucket is None or not isinstance(found, (TextList, tuple)):
+        return NOT_HANDLED
+    if is_read:
+        db.note_access(bucket, key, db.accesses.read)
+    return found.total if isinstance(found, TextList) else cast(int, found[0])
 
 
 def field(db: Keyspace, key: bytes, name: bytes, now_ms: int) -> bytes | None:
@@ -150,6 +162,16 @@ def pop_member(db: Keyspace, key: bytes, is_lowest: bool, now_ms: int) -> tuple[
         return None
     _record_change(db, bucket, key, found[1], True)
     return cast("tuple[bytes, float]", found[0])
+
+
+def get_bit(db: Keyspace, key: bytes, offset: int, now_ms: int) -> int:
+    """Return a bit of an inline string, or NOT_HANDLED."""
+    bucket = _bucket_of(db, key, now_ms, False) if offset >> 3 < INLINE_TEXT_MAX else None
+    bit = None if bucket is None else _exchange_bit(bucket.values, key, offset, -1)
+    if bucket is None or bit is None:
+        return NOT_HANDLED
+    db.note_access(bucket, key, db.accesses.read)
+    return bit
 
 
 def set_bit(db: Keyspace, key: bytes, offset: int, bit: int, now_ms: int) -> int:

@@ -32,6 +32,11 @@ def pop(values: Entries[Any], key: bytes, is_first: bool) -> Any:
     return values.get(key)
 
 
+def list_length(values: Entries[Any], key: bytes) -> Any:
+    """Like `pop`, but change nothing. The result is the length of the list."""
+    return values.get(key)
+
+
 def field(values: Entries[Any], key: bytes, name: bytes) -> bytes | None:
     """Return the value of a hash field. None also means that the field does not exist."""
     return None
@@ -58,5 +63,5 @@ def pop_member(values: Entries[Any], key: bytes, is_lowest: bool) -> Any:
 
 
 def exchange_bit(values: Entries[Any], key: bytes, offset: int, bit: int) -> int | None:
-    """Set an existing bit of a growable string, and return only the previous bit."""
+    """Set an existing bit of a growable string, and return only the previous bit. -1 only reads."""
     return None

@@ -36,6 +36,7 @@ from redoubt.data.native.listpacks.listpack_edit cimport (
     plan_put_score,
     plan_splice,
 )
+from redoubt.data.native.listpacks.listpack_walk cimport COUNT_UNKNOWN
 from redoubt.data.native.memory.allocation cimport string_bytes
 
 cdef enum:
@@ -92,7 +93,7 @@ def push(values, bytes key not None, bytes text not None, bint is_first, size_t 
     cdef const uint8_t *at
     if pack == NULL:
         return object_at(values, position)
-    if PyBytes_GET_SIZE(text) > INLINE_BYTES_MAX or 0 < count_max <= _count_of(pack):
+    if PyBytes_GET_SIZE(text) > INLINE_BYTES_MAX or _count_of(pack) >= (count_max or COUNT_UNKNOWN):
         return None
     size = encode(PyBytes_AS_STRING(text), PyBytes_GET_SIZE(text), entry)
     at = pack + PACK_HEADER_BYTES if is_first else _end_of(pack) - 1
@@ -111,6 +112,14 @@ def pop(values, bytes key not None, bint is_first):
         return None
     entry = plan_pop(&edit, pack, _end_of(pack), is_first)
     return None if entry == NULL else _commit(values, position, c"l", pack, &edit, decode_text(entry))
+
+
+def list_length(values, bytes key not None):
+    cdef Py_ssize_t position
+    cdef const uint8_t *pack = find_inline(values, key, c"l", &position)
+    if pack == NULL:
+        return object_at(values, position)
+    return (_count_of(pack), 0) if _count_of(pack) < COUNT_UNKNOWN else None
 
 
 def field(values, bytes key not None, bytes name not None):
@@ -287,7 +296,7 @@ def exchange_bit(values, bytes key not None, uint64_t offset, int bit):
     if offset >> 3 >= length:
         return None
     cdef int old = text[offset >> 3] & mask != 0
-    if bit == old:
+    if bit < 0 or bit == old:
         return old
     if length >= EMBEDDED_MAX:  # A copy of the bucket may share the content.
         copy = PyBytes_FromStringAndSize(<char *>text, length)

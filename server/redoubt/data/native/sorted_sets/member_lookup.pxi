@@ -3,6 +3,22 @@
 # The table has one slot for each entry, and holds no members. Slots with the same hash and the same row are
 # interchangeable. The table grows by linear hashing, like `redoubt.data.storage.hash_table`.
 
+cdef extern from *:
+    """
+    typedef uint32_t Lanes __attribute__((vector_size(16), aligned(4), may_alias));
+    /* Return whether any of 16 words has the same bits as `wanted` above `mask`. */
+    static inline int has_high_bits(const uint32_t *words, uint32_t wanted, uint32_t mask) {
+        const Lanes *at = (const Lanes *)words;
+        wanted |= mask;
+        Lanes hits = (Lanes)(((at[0] | mask) == wanted) | ((at[1] | mask) == wanted)
+            | ((at[2] | mask) == wanted) | ((at[3] | mask) == wanted));
+        uint64_t halves[2];
+        memcpy(halves, &hits, sizeof(halves));
+        return (halves[0] | halves[1]) != 0;
+    }
+    """
+    bint has_high_bits(const uint32_t *words, uint32_t wanted, uint32_t mask) nogil
+
 cdef enum:
     SLOTS_PER_BUCKET = 32
     SLOTS_PER_BUCKET_MIN = 8
@@ -176,13 +192,19 @@ cdef int _redirect_slots(Lookup *lookup, const Row *row, uint32_t first, uint32_
     return 0
 
 
-cdef inline Py_ssize_t _search_block(const Row *row, uint32_t block, uint32_t hashed, bytes member) noexcept:
+cdef inline Py_ssize_t _search_block(
+    const Row *row, uint32_t block, uint32_t hashed, bytes member, bint is_guess
+) noexcept:
     cdef const uint32_t *offsets = _offsets(row)
-    cdef uint32_t position
-    for position in range(block * BLOCK_ENTRIES, min((block + 1) * BLOCK_ENTRIES, row.count)):
+    cdef uint32_t position, first = block * BLOCK_ENTRIES
+    if first + BLOCK_ENTRIES <= row.count and not has_high_bits(offsets + first, hashed, OFFSET_MASK):
+        return -1
+    for position in range(first, min(first + BLOCK_ENTRIES, row.count)):
         if offsets[position] ^ hashed > OFFSET_MASK:
             continue
         prefetch_range(_scores(row) + position, 1)
+        if is_guess:
+            return position
         if member is None:
             if _hash_of(_member_at(row, position)) == hashed:
                 return position
@@ -191,17 +213,17 @@ cdef inline Py_ssize_t _search_block(const Row *row, uint32_t block, uint32_t ha
     return -1
 
 
-cdef Py_ssize_t _search_row(const Row *row, Slot *slot, bytes member) noexcept:
+cdef Py_ssize_t _search_row(const Row *row, Slot *slot, bytes member, bint is_guess) noexcept:
     # Return the position of a member, or -1. None matches any member with the slot's hash. Other entries shift
-    # a position, so the search widens from the hint, and then corrects the hint.
+    # a position, so the search widens from the hint, and then corrects the hint. A guess reads no member.
     cdef uint32_t distance = 0, last = (row.count - 1) // BLOCK_ENTRIES
     cdef uint32_t hint = min(slot.place & HINT_MASK, last)
-    cdef Py_ssize_t found = _search_block(row, hint, slot.hashed, member)
+    cdef Py_ssize_t found = _search_block(row, hint, slot.hashed, member, is_guess)
     while found < 0 and distance < max(hint, last - hint):
         distance += 1
-        found = _search_block(row, hint + distance, slot.hashed, member)
+        found = _search_block(row, hint + distance, slot.hashed, member, is_guess)
         if found < 0 and distance <= hint:
-            found = _search_block(row, hint - distance, slot.hashed, member)
+            found = _search_block(row, hint - distance, slot.hashed, member, is_guess)
     if distance and found >= 0:
         slot.place = _place_of(row, found)
     return found

@@ -3,6 +3,8 @@
 cdef enum:
     # A longer argument is probably not a member, and is slow to hash.
     PREFETCHED_LENGTH_MAX = 255
+    # Inserts have usually moved an entry up since its hint was written.
+    PREFETCHED_BLOCKS = 5
 
 
 cdef inline Row *_row_of_slot(ScoreIndex index, const Slot *slot) noexcept:
@@ -18,7 +20,7 @@ cdef Row *_find_member(ScoreIndex index, bytes member, uint32_t *position) excep
     cdef Py_ssize_t found
     for at in range(bucket.count):
         if slots[at].hashed == hashed:
-            found = _search_row(_row_of_slot(index, slots + at), slots + at, member)
+            found = _search_row(_row_of_slot(index, slots + at), slots + at, member, False)
             if found >= 0:
                 position[0] = found
                 return _row_of_slot(index, slots + at)
@@ -61,7 +63,8 @@ def discard_member(ScoreIndex index not None, bytes member not None):
 
 def prefetch_members(ScoreIndex index not None, list commands not None):
     cdef uint32_t hashes[FETCHED_MAX]
-    cdef Slot found[FETCHED_MAX]
+    cdef Slot *found[FETCHED_MAX]
+    cdef Py_ssize_t guess
     cdef uint32_t at, position, first, count = 0, found_count = 0
     cdef SlotBucket *bucket
     cdef Row *row
@@ -76,22 +79,18 @@ def prefetch_members(ScoreIndex index not None, list commands not None):
         bucket = _bucket_of(&index.lookup, hashes[at])
         for position in range(bucket.count):
             if bucket.slots[position].hashed == hashes[at]:
-                found[found_count] = bucket.slots[position]
-                row = _row_of_slot(index, found + found_count)
+                found[found_count] = bucket.slots + position
+                row = _row_of_slot(index, found[found_count])
                 first = (found[found_count].place & HINT_MASK) * BLOCK_ENTRIES
-                prefetch_range(_offsets(row) + min(first, row.count), BLOCK_ENTRIES * sizeof(uint32_t))
+                first = max(min(first, row.count), <uint32_t>BLOCK_ENTRIES) - BLOCK_ENTRIES
+                prefetch_range(_offsets(row) + first, PREFETCHED_BLOCKS * BLOCK_ENTRIES * sizeof(uint32_t))
                 found_count += 1
                 break
     for at in range(found_count):
-        row = _row_of_slot(index, found + at)
-        first = (found[at].place & HINT_MASK) * BLOCK_ENTRIES
-        for position in range(first, min(first + BLOCK_ENTRIES, row.count)):
-            if _offsets(row)[position] ^ found[at].hashed <= OFFSET_MASK:
-                prefetch_range(_member_at(row, position), row.used // row.count)
-                prefetch_range(_scores(row) + position, 1)
-                break
-        else:
-            prefetch_range(_offsets(row), row.count * sizeof(uint32_t))
+        row = _row_of_slot(index, found[at])
+        guess = _search_row(row, found[at], None, True)
+        if guess >= 0:
+            prefetch_range(_member_at(row, guess), row.used // row.count)
 
 
 def scan_members(ScoreIndex index not None, uint32_t cursor, Py_ssize_t count):
@@ -148,7 +147,7 @@ cdef int _append_scanned(ScoreIndex index, const uint64_t *order, uint32_t at, u
             if _hash_of(_member_at(row, position)) == slot.hashed:
                 found.append(_pair_at(row, position))
         return 0
-    position = _search_row(row, &slot, None)
+    position = _search_row(row, &slot, None, False)
     assert position >= 0, "a slot of a sorted set has no entry"
     found.append(_pair_at(row, position))
     return 0

@@ -84,6 +84,7 @@ def test_a_list_matches_the_python_listpack(steps: list[tuple[bytes | None, bool
     model, stored = twin_of(list_ops), Collection(b"l", listpack.build([b"f"]))
     for text, is_first in steps:
         packs, count = [stored.pack], listpack.length(stored.pack)
+        assert inline_ops.list_length(stored.values, KEY) == (count, 0)
         if text is None:
             popped = model.pop(packs, 0, is_first)
             actual = inline_ops.pop(stored.values, KEY, is_first)
@@ -161,6 +162,7 @@ def test_the_kernel_and_its_twin_decline_absent_keys_and_return_objects(
         ("push", text, is_first, 0),
         ("exchange_bit", 0, 1),
         ("pop", is_first),
+        ("list_length",),
         ("field", text),
         ("put_field", text, text),
         ("add_member", text),
@@ -172,7 +174,7 @@ def test_the_kernel_and_its_twin_decline_absent_keys_and_return_objects(
     assert list(values.items()) == [(KEY, stored)]
 
 
-@given(st.sampled_from([1, 254, 255, 1024]), st.lists(st.tuples(st.integers(-9, 1), st.integers(0, 1))))
+@given(st.sampled_from([1, 254, 255, 1024]), st.lists(st.tuples(st.integers(-9, 1), st.integers(-1, 1))))
 def test_a_bit_changes_only_within_the_string_and_not_in_a_copy(length, steps):
     stored, model = Collection(b"g", bytes(length)), ["0"] * 8 * length
     copy = stored.values.shallow_copy()
@@ -180,7 +182,7 @@ def test_a_bit_changes_only_within_the_string_and_not_in_a_copy(length, steps):
         offset = max(8 * length + distance, 0)
         old = inline_ops.exchange_bit(stored.values, KEY, offset, bit)
         assert old == (int(model[offset]) if distance < 0 else None)
-        if distance < 0:
+        if distance < 0 <= bit:
             model[offset] = str(bit)
     assert stored.values[KEY].content() == int("".join(model), 2).to_bytes(length)
     assert copy[KEY].content() == bytes(length)
