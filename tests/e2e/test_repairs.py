@@ -89,7 +89,7 @@ def test_the_hint_repairs_a_shard_without_a_master(
     pods = filled(deployment)
     names = [pod["metadata"]["name"] for pod in pods]
     deployment.platform.faults.damage_files(names[1], deployment.namespace)
-    kill_together(deployment, names)
+    kill_together(deployment, names[::-1])  # On real nodes, a replica that dies second takes over first.
     deployment.wait_until(lambda: deployment.blockers("VolumeUnusable"), TIMEOUT_S, "a blocker")
     assert deployment.condition("Ready") == "False" and not deployment.status("replacedVolumes")
     [command] = re.findall("`kubectl ([^`]+)`", deployment.blockers("VolumeUnusable")[0]["hint"])

@@ -29,6 +29,7 @@ _ROUTINE: Final = re.compile(_STAMP + r"([-.*] |# WARNING)")
 _PREFIX: Final = re.compile(_STAMP + r". ")
 # The code with which a server ends its last log line if the content of its files is invalid.
 _FILES_DAMAGED: Final = "[FilesDamaged]"
+_TOO_LARGE: Final = "OOM The dataset does not fit"
 # Released servers have no code. Only invalid content has a position, and an unknown command is not damage.
 _RELEASED_DAMAGE: Final = re.compile(
     r"Fatal error loading the DB.* at byte \d+: expected (?!a known command|a command that)"
@@ -51,6 +52,11 @@ def is_retrying_damaged_files(container: Container, now_s: float) -> bool:
     last_run_s = last.finished_at_s - last.started_at_s if last.started_at_s else 0.0
     is_early = now_s - container.started_at_s < last_run_s + RETRY_MARGIN_S
     return is_early and _log_explains(last) and _reports_damage(last.message)
+
+
+def lacked_memory(last: Termination) -> bool:
+    """Return whether a server was OOM-killed, or gave up loading its data to avoid that."""
+    return last.reason == OUT_OF_MEMORY or (_log_explains(last) and _TOO_LARGE in last.message)
 
 
 def has_full_volume(last: Termination) -> bool:

@@ -25,6 +25,7 @@ from redoubt_operator.model.container_failures import (
     failure_detail,
     has_full_volume,
     is_unexplained,
+    lacked_memory,
 )
 from redoubt_operator.model.names import SECRET_KEY, config_map_name
 from redoubt_operator.model.observation import ContainerState, Termination, Unknown
@@ -242,7 +243,7 @@ def crash_reason(view: ClusterView, server: Server, now_s: float) -> str:
     """
     container = server.pod.container
     last = container.last_termination
-    if last is None or (last.reason != OUT_OF_MEMORY and _ran_well(last)):
+    if last is None or (not lacked_memory(last) and _ran_well(last)):
         return ""
     runs_since_s = container.started_at_s if container.state is ContainerState.RUNNING else None
     if runs_since_s is not None and now_s - runs_since_s >= RECOVERED_S:
@@ -267,7 +268,7 @@ def _end_back_off(view: ClusterView, shard: Shard, server: Server, draft: Draft)
         return
     # Keep the Pod that halts a rolling update as evidence. A replacement would also run out of memory.
     is_rolling = not view.pods_deferred and any(one.pod.revision != view.revision for one in view.servers)
-    is_evidence = last is not None and last.reason == OUT_OF_MEMORY and is_rolling
+    is_evidence = last is not None and lacked_memory(last) and is_rolling
     is_accident = last is not None and _ran_well(last) and not is_evidence
     if is_accident and may_go and shard.master is not None and draft.can_create_pods:
         because = (
@@ -289,7 +290,7 @@ def _end_back_off(view: ClusterView, shard: Shard, server: Server, draft: Draft)
 
 def _crash_hint(shard: Shard, server: Server) -> str:
     last = server.pod.container.last_termination
-    if last is not None and last.reason == OUT_OF_MEMORY:
+    if last is not None and lacked_memory(last):
         return "Raise the memory limit in spec.resources."
     if last is not None and server.pod.claim and has_full_volume(last):
         hint = "The volume is full. Raise spec.storage.size."

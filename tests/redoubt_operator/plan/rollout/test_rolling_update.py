@@ -234,12 +234,21 @@ WAITING = Container(ContainerState.WAITING, "ImagePullBackOff", "no such image")
 OUT_OF_MEMORY = Container(
     ContainerState.WAITING, "CrashLoopBackOff", "", None, 3, Termination(137, "OOMKilled", 100.0, 60.0)
 )
+TOO_LARGE = replace(
+    OUT_OF_MEMORY,
+    last_termination=Termination(1, "Error", 100.0, 60.0, message="OOM The dataset does not fit"),
+)
 CRASHING = Container(ContainerState.WAITING, "CrashLoopBackOff", "", None, 3, Termination(1, "Error", 61, 60))
 
 
 @pytest.mark.parametrize(
     ("container", "said"),
-    [(WAITING, "ImagePullBackOff"), (OUT_OF_MEMORY, "OOMKilled"), (CRASHING, "exit code 1")],
+    [
+        (WAITING, "ImagePullBackOff"),
+        (OUT_OF_MEMORY, "OOMKilled"),
+        (TOO_LARGE, "does not fit"),
+        (CRASHING, "exit code 1"),
+    ],
 )
 def test_lesson_19_a_bad_pod_halts_the_roll_after_one_and_the_revert_replaces_it_alone(container, said):
     world = running()
