@@ -14,6 +14,7 @@ from devcluster.faults import Fault
 from devcluster.kubelet.provisioner import LOCAL_CLASS
 from redoubt_operator.plan.core.deletion_hints import TAINT
 from tests.e2e.conftest import create, kill_together, pod_uids
+from tests.e2e.reverting import plugin
 
 pytestmark = pytest.mark.cluster
 
@@ -89,7 +90,10 @@ def test_the_hint_repairs_a_shard_without_a_master(
     pods = filled(deployment)
     names = [pod["metadata"]["name"] for pod in pods]
     deployment.platform.faults.damage_files(names[1], deployment.namespace)
-    kill_together(deployment, names[::-1])  # On real nodes, a replica that dies second takes over first.
+    # On real nodes, the kills are seconds apart, which is enough for a failover or a repair.
+    assert plugin(deployment, "pause", deployment.name).returncode == 0
+    kill_together(deployment, names[::-1])
+    assert plugin(deployment, "resume", deployment.name).returncode == 0
     deployment.wait_until(lambda: deployment.blockers("VolumeUnusable"), TIMEOUT_S, "a blocker")
     assert deployment.condition("Ready") == "False" and not deployment.status("replacedVolumes")
     [command] = re.findall("`kubectl ([^`]+)`", deployment.blockers("VolumeUnusable")[0]["hint"])
