@@ -13,6 +13,10 @@ def test_a_forgotten_member_exchanges_messages_until_its_blacklist_entry_ends():
     subscribers = [world.connect(one) for one in addresses]
     for one in subscribers:
         world.send(one, b"SUBSCRIBE news\r\n")
+    publisher = world.connect(departing)
+    world.run(100)
+    for delay_ms in range(100):
+        world.after(delay_ms, lambda: world.send(publisher, b"PUBLISH news meanwhile\r\n"))
     for one in staying:
         shards.must(one, "CLUSTER", "FORGET", shards.cluster(departing).topology.myself.node_id)
 
@@ -24,5 +28,6 @@ def test_a_forgotten_member_exchanges_messages_until_its_blacklist_entry_ends():
         return [one.inbox.count(text.encode()) for one in subscribers]
 
     assert [deliveries(f"early-{number};") for number in range(40)] == [[4, 4, 4, 4]] * 40
+    assert [one.inbox.count(b"meanwhile") for one in subscribers] == [100] * 4
     world.run(50_000)
     assert deliveries("late") == [3, 3, 3, 1]

@@ -131,13 +131,18 @@ class Bus(LinkOwner):
             self.state.close(link)
 
     def drop_both(self, node: ClusterNode) -> None:
-        """Close both links of a node that is being removed."""
+        """Close both links of a node that is being removed. A departing node's Pub/Sub keeps its link."""
         self.drop(node)
         inbound = node.inbound
         if inbound is not None:
             node.inbound = None
             inbound.node = None
-            self.state.close(inbound)
+            if self.is_departing(node.node_id):
+                inbound.sender_id = node.node_id
+                self._unidentified[inbound] = None
+                self._unidentified_by_id[node.node_id] = inbound
+            else:
+                self.state.close(inbound)
 
     def accepted(self, peer: str, local: str, now_ms: int) -> BusLink:
         """Create an inbound link. Close a link if too many links are unidentified."""
