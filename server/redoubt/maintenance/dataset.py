@@ -26,6 +26,7 @@ from redoubt.maintenance.cache_estimate import CacheEstimate
 from redoubt.maintenance.field_expiry import FIELDS_PER_ACCESS, FieldExpiry
 from redoubt.maintenance.idle_memory import IdleMemory
 from redoubt.maintenance.local_writes import LocalWrites
+from redoubt.maintenance.producers import Producers
 from redoubt.state.scheduler import Backlog
 from redoubt.state.server import SESSION_BYTES
 from redoubt.statistics.latency import EVICTION_CYCLE, EXPIRE_CYCLE
@@ -81,6 +82,7 @@ class Maintenance(MaintenanceHook):
         self.evictor = Evictor(state.keyspaces, clock_us if clock_us() else None)
         self.evictor.on_evicted = self.key_evicted
         self.estimate = CacheEstimate(state, self.evictor, self.hit_ratio_curve)
+        self.producers = Producers(state, clock_us, self._is_nearly_full)
         # Client memory at the last call of `make_room`.
         self.client_bytes = 0
         self._has_ttls = False  # at the last tick
@@ -106,7 +108,6 @@ class Maintenance(MaintenanceHook):
     def apply_config(self) -> str:
         config = self.state.config
         self.is_importing = config.import_mode
-        self.has_producers = False
         self.expiry.effort = config.active_expire_effort
         self.evictor.set_policy(
             config.maxmemory, config.maxmemory_policy, config.lfu_log_factor, config.lfu_decay_time
@@ -163,6 +164,10 @@ class Maintenance(MaintenanceHook):
         limit_bytes = min(limit_bytes, self.state.memory.dataset_limit_bytes or limit_bytes)
         return self.has_producers and self.evictor.counted_bytes() <= limit_bytes and self.has_room_to_drain()
 
+    def _is_nearly_full(self) -> bool:
+        limit_bytes = self.evictor.limit_bytes
+        return limit_bytes > 0 and self.evictor.counted_bytes() > limit_bytes - limit_bytes // DRAIN_SHARE
+
     def _may_skip_check(self) -> bool:
         """Return whether the dataset was far below the hard limit's allowance a few writes ago."""
         self._unchecked_writes -= 1
@@ -211,9 +216,7 @@ class Maintenance(MaintenanceHook):
                 self.evictor.note_measured(keyspace.table_bytes() - before)
             if keyspace.stamped_buckets:
                 clear_stamps(keyspace)
-        if self.has_producers:
-            limit_bytes = self.evictor.limit_bytes
-            self.has_producers = self.evictor.counted_bytes() > limit_bytes - limit_bytes // DRAIN_SHARE
+        self.producers.tick()
         self.evictor.victims.trim()
         self.estimate.tick(now_ms)
         self._update_statistics(now_ms)

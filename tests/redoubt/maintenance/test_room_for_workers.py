@@ -24,7 +24,9 @@ def is_refused(client, *words):
 
 @pytest.fixture
 def client():
-    return Harness("--maxmemory", str(MAXMEMORY)).connect()
+    harness = Harness("--maxmemory", str(MAXMEMORY))
+    harness.advance(200)
+    return harness.connect()
 
 
 @pytest.mark.parametrize("push", [("LPUSH", "jobs"), ("RPUSH", "jobs"), ("XADD", "jobs", "*", "f")])
@@ -50,3 +52,13 @@ def test_a_server_without_a_recent_producer_stops_at_maxmemory(client):
 def test_a_tiny_maxmemory_refuses_workers_too(client):
     client.pipeline("RPUSH jobs 1", "CONFIG SET maxmemory 1")
     assert is_refused(client, "RPUSH", "jobs", 2) and is_refused(client, "SET", "lock", 1)
+
+
+@pytest.mark.parametrize("write", [("RPUSH", "jobs"), ("XADD", "jobs", "*", "f"), ("SET", "")])
+def test_a_restarted_full_server_has_room_for_workers_only_if_it_has_a_queue(client, write):
+    client.ask("SELECT", 3)
+    fill(client, *write)
+    assert client.ask("SAVE") == OK
+    restarted = Harness("--maxmemory", str(MAXMEMORY), files=client.harness.files)
+    restarted.advance(1000)
+    assert (fill(restarted.connect(), "SETNX", "") > 50) == (write[0] != "SET")
