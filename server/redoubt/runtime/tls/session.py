@@ -20,10 +20,11 @@ HANDSHAKE_BYTE: Final = b"\x16"
 # short record, so the buffer is sized to the pending ciphertext, which is longer than its plaintext.
 READ_BYTES_MIN: Final = 256
 READ_BYTES_MAX: Final = 16 * 1024
-# The memory of a session before, during and after its handshake, with OpenSSL 3.0.
-NEW_SESSION_BYTES: Final = 10 * 1024
-HANDSHAKE_SESSION_BYTES: Final = 48 * 1024
-IDLE_SESSION_BYTES: Final = 16 * 1024
+# The memory of a session before, during and after its handshake, measured with OpenSSL 3.0 and 3.5.
+_EXTRA_BYTES: Final[int] = 11 * 1024 if ssl.OPENSSL_VERSION_NUMBER >= 0x30500000 else 0
+NEW_SESSION_BYTES: Final[int] = 10 * 1024 + _EXTRA_BYTES
+HANDSHAKE_SESSION_BYTES: Final[int] = 48 * 1024 + _EXTRA_BYTES
+IDLE_SESSION_BYTES: Final[int] = 16 * 1024 + _EXTRA_BYTES
 # Bound once, because compiled code would otherwise look up these methods on every call.
 _decrypt: Final = Records.decrypt
 _encrypt: Final = Records.encrypt
