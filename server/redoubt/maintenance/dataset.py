@@ -59,6 +59,8 @@ OUTRUN_SHARE: Final = 8
 DRAIN_SHARE: Final = 16
 # Their ordinary writes get less, because other clients can use up that part.
 WORKER_SHARE: Final = 20
+# Those writes can be lasting data, so they take less than half a margin of a replica's hard limit.
+WORKER_SHARE_AT_HARD_LIMIT: Final = 100
 
 
 class Maintenance(MaintenanceHook):
@@ -160,8 +162,8 @@ class Maintenance(MaintenanceHook):
 
     def has_room_for_workers(self) -> bool:
         limit_bytes = self.evictor.limit_bytes + self.evictor.limit_bytes // WORKER_SHARE
-        # These writes can be lasting data, which must also fit into the replicas.
-        limit_bytes = min(limit_bytes, self.state.memory.dataset_limit_bytes or limit_bytes)
+        if lowered := self.state.memory.dataset_limit_bytes:
+            limit_bytes = min(limit_bytes, lowered + lowered // WORKER_SHARE_AT_HARD_LIMIT)
         return self.has_producers and self.evictor.counted_bytes() <= limit_bytes and self.has_room_to_drain()
 
     def _is_nearly_full(self) -> bool:

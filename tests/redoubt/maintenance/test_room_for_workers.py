@@ -4,6 +4,7 @@ import pytest
 
 from redoubt.resp.replies import OK, ErrorReply
 from tests.redoubt.harness import Harness
+from tests.redoubt.maintenance.test_governor import LIMIT, server
 
 MAXMEMORY = 4 << 20
 VALUE = b"v" * 2000
@@ -62,3 +63,10 @@ def test_a_restarted_full_server_has_room_for_workers_only_if_it_has_a_queue(cli
     restarted = Harness("--maxmemory", str(MAXMEMORY), files=client.harness.files)
     restarted.advance(1000)
     assert (fill(restarted.connect(), "SETNX", "") > 50) == (write[0] != "SET")
+
+
+def test_workers_also_get_room_if_only_the_hard_limit_refuses_the_producers():
+    harness, _, client = server()
+    harness.advance(200)
+    fill(client, "RPUSH", "jobs")
+    assert 0 < fill(client, "SET", "") * len(VALUE) <= LIMIT // 100
