@@ -72,6 +72,13 @@ def test_the_readme_has_the_mean_and_the_worst_row_of_each_kind_of_work(kind: st
     assert RATIO.findall(line) == [f"{geometric_mean(ratios):.2f}", f"{min(ratios):.2f}"]
 
 
+def test_the_readme_has_the_mean_and_the_worst_shape_of_the_capacity_benchmark() -> None:
+    ratios = [quotient_of(row) for row in rows_in(PAGE.read_text(), "Capacity")]
+    readme = (PAGE.parents[2] / "README.md").read_text()
+    [line] = [line for line in readme.splitlines() if f"#capacity), for {len(ratios)} shapes" in line]
+    assert RATIO.findall(line) == [f"{geometric_mean(ratios):.2f}", f"{min(ratios):.2f}"]
+
+
 @pytest.mark.parametrize("cell", ["**2.00x**", "**0.75x**", "**0.51x**", "0.50"])
 def test_a_wrong_direction_reference_value_or_notation_fails(cell: str) -> None:
     with pytest.raises(AssertionError):
