@@ -10,8 +10,6 @@ throughput. Memory comes from INFO. Random values show the cost for incompressib
 from __future__ import annotations
 
 import argparse
-import base64
-import json
 import random
 import socket
 import sys
@@ -19,6 +17,7 @@ import time
 from typing import Final
 
 from bench.support.report import MEASURED_WITH, describe_run, machine, run, table_of
+from bench.support.sample_values import value
 from bench.support.servers import Server, commands
 from redoubt.resp.replies import encode_command
 
@@ -28,25 +27,6 @@ SIZES: Final = (1024, 4096, 65536)
 VALUES: Final = 64
 PIPELINE: Final = 8
 ROUNDS: Final = 5
-NAMES: Final = ["anna", "ben", "carla", "dmitri", "elena", "farid", "greta", "hugo", "ines", "jonas"]
-
-
-def value(kind: str, size: int, draw: random.Random) -> bytes:
-    """Return a value of this kind and size."""
-    if kind == "random":
-        return draw.randbytes(size)
-    pieces: list[str] = []
-    length = 0
-    while length < size:
-        name, number = draw.choice(NAMES), draw.randrange(10**9)
-        token = base64.b64encode(draw.randbytes(9)).decode()
-        if kind == "JSON":
-            piece = json.dumps({"id": number, "name": name, "mail": f"{name}@example.org", "token": token})
-        else:
-            piece = f'<li class="item"><a href="/users/{number}">{name}</a> <span>{token}</span></li>\n'
-        pieces.append(piece)
-        length += len(piece)
-    return "".join(pieces).encode()[:size]
 
 
 def rate(server: Server, batches: list[bytes], reply_bytes: list[int], seconds: float) -> float:

@@ -14,9 +14,9 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
-from bench.compression import value
 from bench.support.ratios import ratio_cell, ratio_of
 from bench.support.report import BUILDS_HELP, WRITE_HELP, Report, add_renamed
+from bench.support.sample_values import value
 from bench.support.servers import Server, commands, peers
 from bench.support.workloads import Batch, Words, batches, chunks, fill
 from testbed.processes import anonymous_bytes

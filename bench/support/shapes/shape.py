@@ -13,7 +13,7 @@ from itertools import count
 from random import Random
 from typing import Final
 
-from bench.compression import value
+from bench.support.sample_values import value
 from bench.support.workloads import encoded
 
 Commands = Sequence[list[bytes]]
