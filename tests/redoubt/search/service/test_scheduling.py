@@ -123,7 +123,9 @@ def test_eviction_counts_index_memory_and_does_not_overshoot(client: SearchClien
     random = Random(1)
     options = "6 TYPE FLOAT32 DIM 32 DISTANCE_METRIC L2" if "VECTOR" in field else ""
     for n in range(1200):
-        client.ask("HSET", f"item:{n}", "f", random.randbytes(64).hex(" ", 16)[:128].translate(DIGITS))
+        indexed = random.randbytes(64).hex(" ", 16)[:128].translate(DIGITS)
+        # The bounds below assume that the documents outweigh the memory that an index keeps.
+        client.ask("HSET", f"item:{n}", "f", indexed, "other", "x" * 128)
     before = used_bytes(client)
     assert client.run(f"FT.CREATE items SCHEMA f {field} {options}") == OK
     client.harness.advance(500)
