@@ -25,8 +25,8 @@ def report_sick_master(shard: Shard, draft: Draft) -> None:
         f"Pod {master.pod.name}, the master of shard {shard.index}, has {CAUSES[master.status.sickness]}."
     )
     hint = (
-        f"Check the network and the storage of node {master.pod.node}. The master switches over, at most "
-        "once in 10 minutes, if a replica is in sync and does not share the problem."
+        f"Check the network and the storage of node {master.pod.node}. The master switches over if a "
+        "replica is in sync, does not share the problem, and has not been sick in the last 10 minutes."
     )
     draft.block(Blocker(BlockerReason.MASTER_SICK, evidence, hint, shard.index))
 
