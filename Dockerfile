@@ -11,7 +11,7 @@
 # VERSION   the release version for the image label
 # BUILD     release for the profile-guided server, or quick for a slower server that compiles sooner
 
-ARG BASE=python:3.11-slim-bookworm@sha256:0a310eeecf4e1f5a0743f9a6520c90c88d089c903ca5fd283f501e3a805f5f89
+ARG BASE=python:3.11-slim-trixie@sha256:0dd364ba7e10242f07755449e3a3d0e35f9efd987952737b90def6709ab0c5ce
 # The licenses of everything that an image adds to its base. The build fails if a component needs another license.
 ARG SERVER_LICENSES="Apache-2.0 AND 0BSD AND Artistic-2.0 AND BSD-2-Clause AND BSD-3-Clause \
 AND BSD-3-Clause-Open-MPI AND BSL-1.0 AND CC0-1.0 AND GPL-3.0-or-later WITH GCC-exception-3.1 AND ICU AND ISC \
