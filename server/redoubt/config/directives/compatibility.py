@@ -12,7 +12,7 @@ from redoubt.config.directives.directive import Directive
 from redoubt.config.kinds import INT_MAX, Choice, Integer, Kind, Memory, Text, YesNo
 
 _NO_DEFRAG: Final = (
-    "Redoubt does not defragment values. It releases free memory to the operating system automatically."
+    "Redoubt releases free memory automatically, and compacts its heap under a hard memory limit."
 )
 _ARRAY_LAYOUT: Final = "Arrays have one fixed memory layout."
 
@@ -68,7 +68,9 @@ ROWS: Final[list[Directive]] = [
         "A replica always keeps replicating after a disk write error.",
     ),
     _ignored(
-        "propagation-error-behavior", Choice("ignore", "panic", "panic-on-replicas"), "Always `ignore`."
+        "propagation-error-behavior",
+        Choice("ignore", "panic", "panic-on-replicas"),
+        "A replica that cannot apply a command always requests a full sync.",
     ),
     _ignored("ignore-warnings", Text(), "Startup warnings never stop the server."),
     _ignored("hash-seed", Text(), "Each process chooses its own hash seed.", is_mutable=False),

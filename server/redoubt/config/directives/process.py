@@ -118,7 +118,9 @@ ROWS: Final[list[Directive]] = [
         "`SHUTDOWN` options to apply on SIGTERM. `default` saves a snapshot if save points are configured.",
     ),
     Directive("locale-collate", Text(), "`SORT ALPHA` always compares bytes.", has_effect=False),
-    Directive("hide-user-data-from-log", YesNo(), "Redoubt does not log keys or values.", has_effect=False),
+    Directive(
+        "hide-user-data-from-log", YesNo(), "A few warnings name a key, even with `yes`.", has_effect=False
+    ),
     Directive(
         "log-format",
         Choice("legacy", "logfmt", "json"),
