@@ -2,7 +2,7 @@
 
 REDOUBT_KUBERNETES selects a minor version such as "1.29". A matching program in KUBEBUILDER_ASSETS or on PATH
 is used as it is. Other programs are downloaded from conda-forge, or built from the pinned Go module if there
-is no package for that version or platform.
+is no package for that version or platform. A version that is not pinned here needs all programs installed.
 """
 
 from __future__ import annotations
@@ -47,7 +47,8 @@ def kubernetes_version() -> str:
     """Return the selected minor version, such as "1.34"."""
     wanted = os.environ.get("REDOUBT_KUBERNETES") or DEFAULT_VERSION
     minor = ".".join(wanted.split(".")[:2])
-    if minor not in SOURCES:
+    is_supplied = bool(os.environ.get("KUBEBUILDER_ASSETS") and re.fullmatch(r"1\.\d+", minor))
+    if minor not in SOURCES and not is_supplied:
         raise RuntimeError(f"REDOUBT_KUBERNETES is {wanted!r}. Use one of {', '.join(SOURCES)}.")
     return minor
 
@@ -56,7 +57,9 @@ def binaries() -> dict[str, str]:
     """Return the path of each program, and download or build those that the machine lacks."""
     found = {name: path for name in PROGRAMS if (path := _installed(name))}
     if missing := [name for name in PROGRAMS if name not in found]:
-        directory = _obtain(SOURCES[kubernetes_version()])
+        if (version := kubernetes_version()) not in SOURCES:
+            raise RuntimeError(f"KUBEBUILDER_ASSETS lacks {', '.join(missing)} for Kubernetes {version}.")
+        directory = _obtain(SOURCES[version])
         found |= {name: str(directory / name) for name in missing}
     return found
 

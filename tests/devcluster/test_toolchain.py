@@ -89,6 +89,21 @@ def test_an_unknown_version_is_refused_with_the_known_ones(monkeypatch: pytest.M
         toolchain.binaries()
 
 
+def test_an_unpinned_version_needs_all_programs_in_that_version(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    assets = tmp_path / "assets"
+    monkeypatch.setenv("KUBEBUILDER_ASSETS", str(assets))
+    monkeypatch.setenv("REDOUBT_KUBERNETES", "1.99")
+    for name in toolchain.PROGRAMS:
+        write_program(assets / name, "echo etcd Version: 3.6.1" if name == "etcd" else "echo v1.99.2")
+    assert toolchain.binaries() == {name: str(assets / name) for name in toolchain.PROGRAMS}
+
+    write_program(assets / "kube-scheduler", "echo v1.98.0")
+    with pytest.raises(RuntimeError, match=r"lacks kube-scheduler for Kubernetes 1\.99"):
+        toolchain.binaries()
+
+
 def test_missing_programs_are_built_once_into_the_cache(tmp_path: Path) -> None:
     found = toolchain.binaries()
     assert set(found) == set(toolchain.PROGRAMS)
