@@ -11,12 +11,15 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from redoubt.data.algorithms import hyperloglog
+from redoubt.data.encodings.integers import parse_integer
 from redoubt.data.keyspace import fast_paths
 from redoubt.data.keyspace.access_hints import accessed_ms
 from redoubt.data.keyspace.database import Keyspace
 from redoubt.data.keyspace.eviction import Evictor
 from redoubt.data.keyspace.fast_paths import NOT_HANDLED
 from redoubt.data.native.buckets import entries
+from redoubt.data.native.probabilistic import hll_ops
 from redoubt.data.native.sorted_sets.zadd_outcome import ADDED, SAME, UPDATED
 from redoubt.data.storage.limits import Limits
 from redoubt.data.types.hash import Hash
@@ -24,7 +27,7 @@ from redoubt.data.types.inline import inlined
 from redoubt.data.types.list import TextList
 from redoubt.data.types.set import MemberSet
 from redoubt.data.types.sorted_set import SortedSet
-from redoubt.data.types.value import Structure, size_of
+from redoubt.data.types.value import GrowableText, Structure, size_of
 
 KEY = b"key"
 TEXTS = st.one_of(
@@ -125,6 +128,63 @@ def test_a_hash_gets_fields(pairs: list[tuple[bytes, bytes]]) -> None:
         assert fast_paths.field(db, KEY, name, 0) == value
         check(db, model)
     assert fast_paths.field(db, KEY, b"no such field", 0) is None
+
+
+@given(MEMBERS, st.sampled_from([1, 300]), st.lists(st.integers(-(2**63), 2**63 - 1), max_size=8))
+def test_a_field_is_increased_only_to_an_integer_that_fits(start, other_length, increments):
+    model = Hash()
+    model.put_all([b"n", start, b"other", b"x" * other_length], LIMITS)
+    db = keyspace(model.copy())
+    for increment in [1, -2, *increments]:
+        number = parse_integer(model.get(b"n"))
+        fits = entries.IS_PACKED and number is not None and -(2**63) <= number + increment < 2**63
+        assert fast_paths.increase_field(db, KEY, b"n", increment, 0) == (
+            number + increment if fits else None
+        )
+        if fits:
+            model.put_all([b"n", b"%d" % (number + increment)], LIMITS)
+        assert fast_paths.increase_field(db, KEY, b"absent", increment, 0) is None
+        check(db, model)
+
+
+@pytest.mark.parametrize("length", [1, 300, 5000])
+def test_a_hash_with_an_expired_field_takes_the_general_path(length):
+    model = Hash()
+    model.put_all([b"n", b"1", b"other", b"x" * length], LIMITS)
+    model.set_due(b"n", 1000)
+    db = keyspace(model.copy())
+    assert fast_paths.hash_length(db, KEY, 999) == 2
+    assert fast_paths.field(db, KEY, b"n", 999) == (b"1" if model.inline_kind() else None)
+    assert fast_paths.hash_length(db, KEY, 1001) == NOT_HANDLED
+    assert fast_paths.field(db, KEY, b"n", 1001) is None
+    assert fast_paths.increase_field(db, KEY, b"n", 1, 1001) is None
+    check(db, model)
+
+
+@pytest.mark.parametrize("sparse_bytes_max", [100, 1200])
+def test_a_hyperloglog_grows_through_every_representation(sparse_bytes_max):
+    model, declined = bytearray(hyperloglog.EMPTY), 0
+    db = keyspace(GrowableText(model))
+    for number in range(1200):
+        argv, changes = [b"PFADD", KEY, b"%d" % (number // 2)], db.changes
+        raised = fast_paths.add_to_hyperloglog(db, argv, sparse_bytes_max, 0)
+        if raised == NOT_HANDLED:
+            assert (db.get(KEY).content(), db.changes) == (model, changes)
+            hll_ops.add(model, argv, 2, sparse_bytes_max)
+            db.set(KEY, GrowableText(model))
+            declined += 1
+            continue
+        assert raised == hll_ops.add(model, argv, 2, sparse_bytes_max) == db.changes - changes
+        assert db.get(KEY).content() == model
+        assert db.value_bytes == size_of(b"1") + size_of(db.get(KEY)) + size_of(b"2")
+    assert len(model) == hyperloglog.DENSE_BYTES and declined < 20
+
+
+@pytest.mark.parametrize("text", [b"HYLL", b"x" * 2000, hyperloglog.EMPTY[:-1]], ids=len)
+def test_an_invalid_hyperloglog_is_left_alone(text):
+    db = keyspace(GrowableText(text))
+    assert fast_paths.add_to_hyperloglog(db, [b"PFADD", KEY, b"a"], 3000, 0) == NOT_HANDLED
+    assert db.get(KEY).content() == text
 
 
 @given(st.lists(MEMBERS, min_size=1, max_size=40))

@@ -45,6 +45,7 @@ from redoubt.resp.replies import OK, CommandError, ErrorReply, Reply
 if TYPE_CHECKING:
     from redoubt.state.server import Session
 
+_INTEGER_LENGTH_MAX: Final = len("-9223372036854775808")
 # Bound once, because compiled code would otherwise look up a Cython module's attribute on every call.
 _plain_sum: Final = decimal_sum.plain_sum
 
@@ -217,6 +218,13 @@ def remove_fields(ctx: Session, key: bytes, found: Hash, fields: list[bytes]) ->
 )
 def hincrby(ctx: Session, argv: list[bytes]) -> Reply:
     increment = integer(argv[3])
+    limits = ctx.state.limits
+    if limits.allows_inline and max(len(argv[2]), _INTEGER_LENGTH_MAX) <= limits.hash_bytes:
+        result = fast_paths.increase_field(ctx.db, argv[1], argv[2], increment, ctx.now_ms)
+        if result is not None:
+            if ctx.state.event_classes:
+                notify_fields(ctx, b"hincrby", argv[1], [argv[2]])
+            return result
     found = writable_hash(ctx, argv[1], argv, 2, 2)
     text = None if found is None else found.get(argv[2])
     number = 0 if text is None else parse_integer(text)

@@ -26,7 +26,7 @@ from redoubt.command_table.declare import (
 )
 from redoubt.command_table.memory_use import Memory
 from redoubt.commands.hash_replicas import admit_field_ttls, admit_hsetex
-from redoubt.commands.hashes.hash import put_fields, remove_fields, writable_hash
+from redoubt.commands.hashes.hash import notify_fields, put_fields, remove_fields, writable_hash
 from redoubt.commands.hashes.hash_expiry import (
     DistinctFields,
     expire_fields,
@@ -37,6 +37,7 @@ from redoubt.commands.hashes.hash_field_options import FieldOptions, parse_field
 from redoubt.commands.hashes.hash_reading import values_of
 from redoubt.commands.portions import run_in_portions
 from redoubt.commands.reply_size import CheckedReply
+from redoubt.data.keyspace.field_expiry_index import update_field_expiry
 from redoubt.data.types.field_order import FIELD_TTL_BYTES
 from redoubt.data.types.hash import Hash
 from redoubt.dispatch.request_memory import MANY_ARGUMENTS, allows_portions, unit_bytes
@@ -165,8 +166,12 @@ def _set_fields(
     distinct = DistinctFields()
     for index in range(0, len(pairs), 2):
         distinct.add(pairs[index])
-    found = put_fields(ctx, key, found, pairs, b"hset", keeps_ttl=options.has_time or options.has_ttl_keyword)
     count = integer_text(len(pairs) // 2)
+    if found is not None and options.has_time and options.due_ms > ctx.now_ms and len(pairs) < MANY_ARGUMENTS:
+        _put_timed_fields(ctx, key, found, pairs, distinct.fields, options.due_ms)
+        ctx.rewrite([b"HSETEX", key, b"PXAT", integer_text(options.due_ms), b"FIELDS", count, *pairs])
+        return
+    found = put_fields(ctx, key, found, pairs, b"hset", keeps_ttl=options.has_time or options.has_ttl_keyword)
     if options.has_ttl_keyword:
         ctx.rewrite([b"HSETEX", key, b"KEEPTTL", b"FIELDS", count, *pairs])
     elif not options.has_time:
@@ -176,6 +181,22 @@ def _set_fields(
     else:
         set_field_expiry(ctx, key, found, distinct.fields, options.due_ms)
         ctx.rewrite([b"HSETEX", key, b"PXAT", integer_text(options.due_ms), b"FIELDS", count, *pairs])
+
+
+def _put_timed_fields(
+    ctx: Session, key: bytes, found: Hash, pairs: list[bytes], fields: list[bytes], due_ms: int
+) -> None:
+    """Set values and their expiry time in one change, because each change stores an inline hash again."""
+    next_ms = found.next_due_ms()
+    size_before = ctx.db.begin_change(key, found)
+    found.put_all(pairs, ctx.state.limits)
+    found.set_all_due(fields, due_ms)
+    ctx.db.end_change(found, size_before)
+    update_field_expiry(ctx.db, key, found, next_ms)
+    ctx.elements = len(pairs) // 2
+    if ctx.state.event_classes:
+        notify_fields(ctx, b"hset", key, pairs[::2])
+        notify_fields(ctx, b"hexpire", key, fields)
 
 
 def _conditions_hold(options: FieldOptions, found: Hash | None) -> bool:

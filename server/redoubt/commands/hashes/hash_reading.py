@@ -21,6 +21,7 @@ from redoubt.commands.reply_size import (
     check_random_count,
 )
 from redoubt.data.keyspace import fast_paths
+from redoubt.data.keyspace.fast_paths import NOT_HANDLED
 from redoubt.data.types.element_table import names_in
 from redoubt.data.types.hash import Hash
 from redoubt.data.types.sampling import Selection, is_large_sample
@@ -194,6 +195,10 @@ def hvals(ctx: Session, argv: list[bytes]) -> Reply:
     summary="Return the number of fields of a hash.",
 )
 def hlen(ctx: Session, argv: list[bytes]) -> Reply:
+    length = fast_paths.hash_length(ctx.db, argv[1], ctx.now_ms)
+    if length != NOT_HANDLED:
+        count_hit(ctx, argv[1])
+        return length
     found = readable_hash(ctx, argv[1])
     return 0 if found is None else found.visible_count(ctx.now_ms)
 

@@ -31,6 +31,8 @@ from redoubt.command_table.memory_use import Memory
 from redoubt.commands.arguments import is_keyword
 from redoubt.commands.lookup import read_text, writable_text
 from redoubt.data.algorithms import hyperloglog as hll
+from redoubt.data.keyspace import fast_paths
+from redoubt.data.keyspace.fast_paths import NOT_HANDLED
 from redoubt.data.native.probabilistic import hll_ops
 from redoubt.data.types.string import buffer_of
 from redoubt.data.types.value import GrowableText, Text
@@ -96,6 +98,18 @@ def _end_edit(ctx: Session, key: bytes, editable: GrowableText, size_before: int
     summary="Add elements to a HyperLogLog. A missing key is created.",
 )
 def pfadd(ctx: Session, argv: list[bytes]) -> Reply:
+    changes = fast_paths.add_to_hyperloglog(ctx.db, argv, ctx.state.config.hll_sparse_max_bytes, ctx.now_ms)
+    if changes == NOT_HANDLED:
+        changes = _add_elements(ctx, argv)
+    if changes == 0:
+        return 0
+    ctx.elements = changes
+    ctx.notify(EVENT_STRING, b"pfadd", argv[1])
+    return 1
+
+
+def _add_elements(ctx: Session, argv: list[bytes]) -> int:
+    """Return the number of raised registers, plus one for a new key."""
     key = argv[1]
     value = writable_text(ctx, key)
     editable = _editable(value)
@@ -106,9 +120,7 @@ def pfadd(ctx: Session, argv: list[bytes]) -> Reply:
     if changed == 0 and value is not None:
         return 0
     _end_edit(ctx, key, editable, size_before)
-    ctx.elements = changed + 1 if value is None else changed
-    ctx.notify(EVENT_STRING, b"pfadd", key)
-    return 1
+    return changed + 1 if value is None else changed
 
 
 @command(

@@ -118,7 +118,7 @@ class Keyspace(KeyTables):
         """Like `lookup`, but only return whether the key exists, which creates no object."""
         bucket = self._searched_bucket(key)
         access = self.accesses.read if is_read else self.accesses.use
-        if not self._is_live(key, _probe(bucket.values, key, self._boxed(now_ms), access)):
+        if not self._is_live(key, _probe(bucket.values, key, self.boxed(now_ms), access)):
             return False
         bucket.touched_ms = self.clock_ms
         return True
@@ -126,11 +126,11 @@ class Keyspace(KeyTables):
     def exists(self, key: bytes, now_ms: int, is_read: bool = False) -> bool:
         """Like `peek`, but only return whether the key exists, which creates no object."""
         access = self.accesses.inspect if is_read else None
-        return self._is_live(key, _probe(self._searched_bucket(key).values, key, self._boxed(now_ms), access))
+        return self._is_live(key, _probe(self._searched_bucket(key).values, key, self.boxed(now_ms), access))
 
     def _value(self, key: bytes, now_ms: int, access: Access | None, touches: bool) -> Value | None:
         bucket = self._searched_bucket(key)
-        found = _fetch(bucket.values, key, self._boxed(now_ms), access)
+        found = _fetch(bucket.values, key, self.boxed(now_ms), access)
         if not self._is_live(key, found):
             return None
         if touches:
@@ -148,12 +148,13 @@ class Keyspace(KeyTables):
 
     def expire_if_due(self, bucket: Bucket, key: bytes, now_ms: int) -> bool:
         """Return whether `key` has expired, and delete it if `on_expired` allows that."""
-        if not self.expiring_count or _probe(bucket.values, key, self._boxed(now_ms), None) is not _EXPIRED:
+        if not self.expiring_count or _probe(bucket.values, key, self.boxed(now_ms), None) is not _EXPIRED:
             return False
         self.delete_expired(key)
         return True
 
-    def _boxed(self, now_ms: int) -> object:
+    def boxed(self, now_ms: int) -> object:
+        """Return the time for a kernel. Compiled code would otherwise allocate an integer for each call."""
         if now_ms != self._now_ms:
             self._now_ms = now_ms
             self._boxed_now_ms = now_ms

@@ -5,7 +5,7 @@ bucket, and this module does the bookkeeping of `Keyspace.end_change`. For a lar
 a missing key, a function changes nothing and returns NOT_HANDLED or None. The command then takes its general
 path.
 
-List pushes and pops, sorted set pops and set additions are handled here at any size.
+List pushes and pops, sorted set pops, and additions to sets and HyperLogLogs are handled here at any size.
 """
 
 from __future__ import annotations
@@ -16,14 +16,16 @@ from typing import Any, Final, cast
 from redoubt.data.keyspace.database import LARGE_BYTES, Keyspace
 from redoubt.data.native.buckets import inline_ops
 from redoubt.data.native.buckets.entries import Entries
+from redoubt.data.native.probabilistic import hll_ops
 from redoubt.data.native.sorted_sets.zadd_outcome import SAME
 from redoubt.data.storage.hash_table import Bucket
 from redoubt.data.storage.limits import Limits
 from redoubt.data.types.element_table import PRESENT
+from redoubt.data.types.hash import Hash
 from redoubt.data.types.list import TextList
 from redoubt.data.types.set import MemberSet
 from redoubt.data.types.sorted_set import SortedSet
-from redoubt.data.types.value import INLINE_TEXT_MAX, Structure
+from redoubt.data.types.value import INLINE_TEXT_MAX, GrowableText, Structure
 
 # A pop copies its element, so the handler must ask the memory budget for a larger one.
 POPPED_BYTES_MAX: Final = 256 * 1024
@@ -33,12 +35,17 @@ _increase: Final[Callable[[Entries[Any], bytes, int], object]] = Entries.increas
 _push: Final = inline_ops.push
 _pop: Final = inline_ops.pop
 _list_length: Final = inline_ops.list_length
-_field: Final = inline_ops.field
+_field: Final[Callable[[Entries[Any], bytes, bytes, Any], bytes | None]] = inline_ops.field
+_hash_length: Final[Callable[[Entries[Any], bytes, Any], object]] = inline_ops.hash_length
+_increase_field: Final = inline_ops.increase_field
 _put_field: Final = inline_ops.put_field
 _add_member: Final = inline_ops.add_member
 _put_score: Final = inline_ops.put_score
 _pop_member: Final = inline_ops.pop_member
 _exchange_bit: Final = inline_ops.exchange_bit
+_hll_add: Final = hll_ops.add
+_hll_add_inline: Final = hll_ops.add_inline
+_hll_form_of: Final = hll_ops.form_of
 
 
 def increase(db: Keyspace, key: bytes, number: int, now_ms: int) -> object:
@@ -98,13 +105,39 @@ def list_length(db: Keyspace, key: bytes, now_ms: int, is_read: bool) -> int:
     return found.total if isinstance(found, TextList) else cast(int, found[0])
 
 
+def hash_length(db: Keyspace, key: bytes, now_ms: int) -> int:
+    """Return the number of fields of a hash without expired fields, or NOT_HANDLED."""
+    bucket = _bucket_of(db, key, now_ms, False)
+    if bucket is None:
+        return NOT_HANDLED
+    found = _hash_length(bucket.values, key, db.boxed(now_ms))
+    if isinstance(found, Hash) and not found.has_hidden(now_ms):
+        length = found.count()
+    elif isinstance(found, tuple):
+        length = found[0]
+    else:
+        return NOT_HANDLED
+    db.note_access(bucket, key, db.accesses.read)
+    return length
+
+
 def field(db: Keyspace, key: bytes, name: bytes, now_ms: int) -> bytes | None:
     """Return a field of an inline hash, or None if the hash is not inline or lacks the field."""
     bucket = _bucket_of(db, key, now_ms, False)
-    value = None if bucket is None else _field(bucket.values, key, name)
+    value = None if bucket is None else _field(bucket.values, key, name, db.boxed(now_ms))
     if bucket is not None and value is not None:
         db.note_access(bucket, key, db.accesses.read)
     return value
+
+
+def increase_field(db: Keyspace, key: bytes, name: bytes, increment: int, now_ms: int) -> int | None:
+    """Add to an existing integer in an inline hash. Return the total, or None in any other case."""
+    bucket = _bucket_of(db, key, now_ms, True)
+    done = None if bucket is None else _increase_field(bucket.values, key, name, increment)
+    if bucket is None or done is None:
+        return None
+    _record_change(db, bucket, key, done[1], True)
+    return done[0]
 
 
 def put_field(db: Keyspace, key: bytes, name: bytes, value: bytes, now_ms: int) -> int:
@@ -184,6 +217,30 @@ def set_bit(db: Keyspace, key: bytes, offset: int, bit: int, now_ms: int) -> int
     return old
 
 
+def add_to_hyperloglog(db: Keyspace, argv: list[bytes], sparse_bytes_max: int, now_ms: int) -> int:
+    """Run PFADD on a valid, growable HyperLogLog. Return the number of raised registers, or NOT_HANDLED."""
+    key = argv[1]
+    bucket = _bucket_of(db, key, now_ms, True)
+    if bucket is None:
+        return NOT_HANDLED
+    found: object = _hll_add_inline(bucket.values, key, argv, 2, sparse_bytes_max)
+    if isinstance(found, GrowableText) and _hll_form_of(found.buffer) >= 0:
+        size_before = found.size_bytes()
+        raised = _hll_add(found.writable(), argv, 2, sparse_bytes_max)
+        if raised < 0:
+            return NOT_HANDLED
+        if raised:
+            _record_object_change(db, bucket, key, found, size_before)
+        else:
+            _record_change(db, bucket, key, 0, False)
+        return raised
+    if not isinstance(found, tuple):
+        return NOT_HANDLED
+    raised = found[0]
+    _record_change(db, bucket, key, found[1], raised != 0)
+    return raised
+
+
 def _bucket_of(db: Keyspace, key: bytes, now_ms: int, is_change: bool) -> Bucket | None:
     """Return the key's bucket, prepared for a write if `is_change`. None means the key is expired or
     absent.
@@ -198,7 +255,7 @@ def _bucket_of(db: Keyspace, key: bytes, now_ms: int, is_change: bool) -> Bucket
 
 
 def _record_object_change(
-    db: Keyspace, bucket: Bucket, key: bytes, value: Structure, size_before: int
+    db: Keyspace, bucket: Bucket, key: bytes, value: Structure | GrowableText, size_before: int
 ) -> None:
     size = value.size_bytes()
     if value.inline_kind():  # The value fits inline again.

@@ -7,6 +7,7 @@ from libc.stdint cimport uint8_t
 from redoubt.data.native.buckets.entry_format cimport EncodedValue
 
 cdef const uint8_t *find_inline(object values, bytes key, uint8_t kind, Py_ssize_t *position) except? NULL
+cdef const uint8_t *inline_at(object values, Py_ssize_t position, uint8_t *kind) noexcept
 cdef size_t inline_length(object values, Py_ssize_t position) noexcept
 cdef int replace_inline(object values, Py_ssize_t position, EncodedValue *encoded) except -1
 cdef int prefetch_index(object values) except -1

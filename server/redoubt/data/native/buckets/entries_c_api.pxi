@@ -13,6 +13,13 @@ cdef const uint8_t *find_inline(object values, bytes key, uint8_t kind, Py_ssize
     return content_in(entry, &length) if inline_kind(entry) == kind else NULL
 
 
+cdef const uint8_t *inline_at(object values, Py_ssize_t position, uint8_t *kind) noexcept:
+    # Return the content of any inline value at a position from `find_inline`, or NULL. Store its type byte, or 0.
+    cdef size_t length
+    kind[0] = 0 if position < 0 else inline_kind((<Entries>values).entry_at(position))
+    return content_in((<Entries>values).entry_at(position), &length) if kind[0] else NULL
+
+
 cdef size_t inline_length(object values, Py_ssize_t position) noexcept:
     cdef size_t length
     content_in((<Entries>values).entry_at(position), &length)

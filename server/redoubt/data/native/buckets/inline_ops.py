@@ -37,8 +37,18 @@ def list_length(values: Entries[Any], key: bytes) -> Any:
     return values.get(key)
 
 
-def field(values: Entries[Any], key: bytes, name: bytes) -> bytes | None:
-    """Return the value of a hash field. None also means that the field does not exist."""
+def hash_length(values: Entries[Any], key: bytes, now_ms: int) -> Any:
+    """Like `list_length`, for a hash without expired fields."""
+    return values.get(key)
+
+
+def field(values: Entries[Any], key: bytes, name: bytes, now_ms: int) -> bytes | None:
+    """Return the value of a hash field. None also means that it is missing, or that any field has expired."""
+    return None
+
+
+def increase_field(values: Entries[Any], key: bytes, name: bytes, increment: int) -> ResultAndGrowth | None:
+    """Add to an existing integer in a hash without field TTLs. The result is the total, which must fit."""
     return None
 
 

@@ -7,21 +7,24 @@ Each write builds a new listpack and then replaces the stored value. The INLINE 
 """
 
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
-from libc.stdint cimport int64_t, uint8_t, uint32_t, uint64_t
+from libc.stdint cimport INT64_MAX, INT64_MIN, int64_t, uint8_t, uint32_t, uint64_t
 from libc.string cimport memcpy, memmove
 
-from redoubt.data.native.buckets.entries cimport find_inline, inline_length, object_at, replace_inline
+from redoubt.data.native.buckets.entries cimport find_inline, inline_at, inline_length, object_at, replace_inline
 from redoubt.data.native.buckets.entry_format cimport (
     EMBEDDED_MAX, INLINE_BYTES_MAX, EncodedValue, embed_inline, refer_to_inline,
 )
+from redoubt.data.native.buckets.inline_value cimport draft_inline, inline_bytes
 from redoubt.data.native.listpacks.listpack_codec cimport (
     ENTRY_OVERHEAD_MAX,
     PACK_HEADER_BYTES,
+    decode_integer,
     decode_text,
     encode,
     encode_integer,
     entry_end,
     find_entry,
+    is_integer,
     last_entry,
     read_integer,
 )
@@ -37,7 +40,6 @@ from redoubt.data.native.listpacks.listpack_edit cimport (
     plan_splice,
 )
 from redoubt.data.native.listpacks.listpack_walk cimport COUNT_UNKNOWN
-from redoubt.data.native.memory.allocation cimport string_bytes
 
 cdef enum:
     # INLINE_ENTRIES_MAX of `limits.py`. A collection with more elements may need another encoding.
@@ -62,26 +64,18 @@ cdef inline uint32_t _count_of(const uint8_t *pack) noexcept nogil:
     return pack[4] | <uint32_t>pack[5] << 8
 
 
-cdef inline Py_ssize_t _inline_bytes(size_t length) noexcept:
-    return 1 + length if length < EMBEDDED_MAX else string_bytes(length)
-
-
 cdef object _commit(object values, Py_ssize_t position, uint8_t kind, const uint8_t *pack, const Edit *edit, result):
     # Store the edited collection. Return the result and the growth in bytes, or None if the collection is too
     # long to stay inline.
     cdef EncodedValue encoded
-    cdef bytes packed
+    cdef uint8_t *packed
     cdef size_t size_before = _end_of(pack) - pack
     if edit.size > INLINE_BYTES_MAX:
         return None
-    if edit.size < EMBEDDED_MAX:
-        apply_edit(edit, embed_inline(&encoded, kind, edit.size))
-    else:
-        packed = PyBytes_FromStringAndSize(NULL, edit.size)
-        apply_edit(edit, <uint8_t *>PyBytes_AS_STRING(packed))
-        refer_to_inline(&encoded, kind, packed)
+    owner = draft_inline(&encoded, kind, edit.size, &packed)
+    apply_edit(edit, packed)
     replace_inline(values, position, &encoded)
-    return result, _inline_bytes(edit.size) - _inline_bytes(size_before)
+    return result, inline_bytes(edit.size) - inline_bytes(size_before)
 
 
 def push(values, bytes key not None, bytes text not None, bint is_first, size_t count_max):
@@ -122,19 +116,71 @@ def list_length(values, bytes key not None):
     return (_count_of(pack), 0) if _count_of(pack) < COUNT_UNKNOWN else None
 
 
-def field(values, bytes key not None, bytes name not None):
-    cdef Py_ssize_t position
+cdef inline const uint8_t *_find_hash(
+    object values, bytes key, Py_ssize_t *position, uint8_t *kind
+) except? NULL:
+    # Return the listpack of an inline hash in any form, or NULL. Field TTLs follow the listpack.
+    cdef const uint8_t *pack = find_inline(values, key, c"h", position)
+    kind[0] = c"h"
+    if pack == NULL:
+        pack = inline_at(values, position[0], kind)
+    return pack if kind[0] in b"htHT" else NULL
+
+
+cdef inline bint _has_expired_field(const uint8_t *pack, uint8_t kind, uint64_t now_ms) noexcept nogil:
+    cdef uint64_t earliest_ms = 0
+    if kind in b"HT":
+        memcpy(&earliest_ms, _end_of(pack), sizeof(earliest_ms))
+    return 0 < earliest_ms <= now_ms
+
+
+cdef inline const uint8_t *_value_of(const uint8_t *pack, bytes name) noexcept:
+    # Return the complete entry of a field's value, or NULL.
     cdef uint8_t entry[SCRATCH_BYTES]
-    cdef size_t size
-    cdef const uint8_t *pack = find_inline(values, key, c"h", &position)
-    cdef const uint8_t *past
-    cdef const uint8_t *found
-    if pack == NULL or PyBytes_GET_SIZE(name) > TEXT_MAX:
+    if PyBytes_GET_SIZE(name) > TEXT_MAX:
+        return NULL
+    cdef size_t size = encode(PyBytes_AS_STRING(name), PyBytes_GET_SIZE(name), entry)
+    cdef const uint8_t *past = _end_of(pack) - 1
+    cdef const uint8_t *found = find_entry(pack + PACK_HEADER_BYTES, past, entry, size, 2)
+    return NULL if found == NULL or entry_end(found + size, past) == NULL else found + size
+
+
+def hash_length(values, bytes key not None, uint64_t now_ms):
+    cdef Py_ssize_t position
+    cdef uint8_t kind
+    cdef const uint8_t *pack = _find_hash(values, key, &position, &kind)
+    if pack == NULL:
+        return object_at(values, position)
+    if _count_of(pack) >= COUNT_UNKNOWN or _has_expired_field(pack, kind, now_ms):
         return None
-    size = encode(PyBytes_AS_STRING(name), PyBytes_GET_SIZE(name), entry)
-    past = _end_of(pack) - 1
-    found = find_entry(pack + PACK_HEADER_BYTES, past, entry, size, 2)
-    return None if found == NULL or entry_end(found + size, past) == NULL else decode_text(found + size)
+    return _count_of(pack) // 2, 0
+
+
+def field(values, bytes key not None, bytes name not None, uint64_t now_ms):
+    cdef Py_ssize_t position
+    cdef uint8_t kind
+    cdef const uint8_t *pack = _find_hash(values, key, &position, &kind)
+    if pack == NULL or _has_expired_field(pack, kind, now_ms):
+        return None
+    cdef const uint8_t *found = _value_of(pack, name)
+    return None if found == NULL else decode_text(found)
+
+
+def increase_field(values, bytes key not None, bytes name not None, int64_t increment):
+    cdef Py_ssize_t position
+    cdef Edit edit
+    cdef uint8_t kind
+    cdef uint8_t entry[SCRATCH_BYTES]
+    cdef const uint8_t *pack = _find_hash(values, key, &position, &kind)
+    cdef const uint8_t *found = _value_of(pack, name) if pack != NULL and kind in b"ht" else NULL
+    if found == NULL or not is_integer(found) or _count_of(pack) > 2 * ELEMENTS_MAX:
+        return None
+    cdef int64_t number = decode_integer(found)
+    if number > INT64_MAX - increment if increment > 0 else number < INT64_MIN - increment:
+        return None
+    cdef size_t size = encode_integer(number + increment, entry)
+    plan_splice(&edit, pack, found, entry_end(found, _end_of(pack) - 1), _end_of(pack), entry, size, 0)
+    return _commit(values, position, kind, pack, &edit, number + increment)
 
 
 def put_field(values, bytes key not None, bytes name not None, bytes value not None):

@@ -10,8 +10,9 @@ DENSE or SPARSE. Its opcodes can still be corrupt, and a function then reports t
 from __future__ import annotations
 
 from math import inf, pow, sqrt
-from typing import Final
+from typing import Any, Final
 
+from redoubt.data.native.buckets.entries import Entries
 from redoubt.data.native.probabilistic.murmur import murmur_hash
 
 INDEX_BITS: Final = 14
@@ -116,6 +117,13 @@ def store_dense(text: bytearray, registers: bytes | bytearray) -> None:
     """Replace the registers of a text, in the dense encoding. The cached estimate stays as it is."""
     text[HEADER_BYTES:] = _pack(bytes(registers))
     text[FORM_AT] = DENSE
+
+
+def add_inline(
+    values: Entries[Any], key: bytes, words: list[bytes], first: int, sparse_bytes_max: int
+) -> Any:
+    """Like `add`, for a text in its bucket. The result is as for `push` in `buckets.inline_ops`."""
+    return values.get(key)
 
 
 def raise_registers(text: bytearray, registers: bytes | bytearray, sparse_bytes_max: int) -> None:

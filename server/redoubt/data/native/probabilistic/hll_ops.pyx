@@ -11,6 +11,9 @@ from libc.math cimport INFINITY, pow, sqrt
 from libc.stdint cimport INT64_MIN, int64_t, uint8_t, uint64_t
 from libc.string cimport memcmp, memcpy, memmove, memset
 
+from redoubt.data.native.buckets.entries cimport find_inline, inline_length, object_at, replace_inline
+from redoubt.data.native.buckets.entry_format cimport EncodedValue
+from redoubt.data.native.buckets.inline_value cimport draft_inline, inline_bytes
 from redoubt.data.native.memory.buffers cimport content_of, widest_vector_bits
 from redoubt.data.native.probabilistic.murmur cimport murmur_hash
 
@@ -111,6 +114,8 @@ cdef enum:
     OUTDATED = 0x80
     HEADER_BYTES = 16
     DENSE_BYTES = 12304
+    # INLINE_TEXT_MAX of `value.py`.
+    INLINE_TEXT_MAX = 1024
     DENSE = 0
     SPARSE = 1
     LONG_ZEROS = 0x40
@@ -455,26 +460,56 @@ cdef int _commit(Sketch *sketch, bytearray text) except -1:
     return 0
 
 
-def add(bytearray text not None, list words not None, size_t first, Py_ssize_t sparse_bytes_max):
-    cdef Sketch sketch
+cdef Py_ssize_t _add_words(Sketch *sketch, list words, size_t first) except? CORRUPT:
     cdef Py_ssize_t changed = 0
     cdef uint64_t hashed
     cdef int outcome
     cdef size_t at
-    owner = _open(&sketch, text, len(words), sparse_bytes_max)
     for at in range(first, <size_t>len(words)):
         element = <bytes?>words[at]
         hashed = murmur_hash(PyBytes_AS_STRING(element), PyBytes_GET_SIZE(element), SEED)
         sketch.walk_at, sketch.walk_first = HEADER_BYTES, 0
         # A sentinel bit above the hash bounds the run of zeros.
         outcome = __builtin_ctzll(hashed >> INDEX_BITS | <uint64_t>1 << (RUN_MAX - 1)) + 1
-        outcome = _raise(&sketch, hashed & (REGISTERS - 1), outcome)
+        outcome = _raise(sketch, hashed & (REGISTERS - 1), outcome)
         if outcome == CORRUPT:
-            return -1
+            return CORRUPT
         changed += outcome
-    if changed:
+    return changed
+
+
+def add(bytearray text not None, list words not None, size_t first, Py_ssize_t sparse_bytes_max):
+    cdef Sketch sketch
+    owner = _open(&sketch, text, len(words), sparse_bytes_max)
+    cdef Py_ssize_t changed = _add_words(&sketch, words, first)
+    if changed > 0:
         _commit(&sketch, text)
     return changed
+
+
+def add_inline(values, bytes key not None, list words not None, size_t first, Py_ssize_t sparse_bytes_max):
+    cdef Sketch sketch
+    cdef EncodedValue encoded
+    cdef Py_ssize_t position
+    cdef uint8_t *stored
+    cdef const uint8_t *text = find_inline(values, key, c"g", &position)
+    if text == NULL:
+        return object_at(values, position)
+    cdef Py_ssize_t length = inline_length(values, position)
+    if _form(text, length) != SPARSE or length + GROWTH_BYTES_MAX * len(words) > INLINE_TEXT_MAX:
+        return None
+    sketch.text = <uint8_t *>memmove(sketch.stack, text, length)
+    sketch.length = length
+    sketch.sparse_bytes_max = sparse_bytes_max
+    cdef Py_ssize_t changed = _add_words(&sketch, words, first)
+    if changed == CORRUPT or sketch.text[FORM_AT] == DENSE:
+        return None
+    if changed:
+        sketch.text[OUTDATED_AT] |= OUTDATED
+        owner = draft_inline(&encoded, c"g", sketch.length, &stored)
+        memmove(stored, sketch.text, sketch.length)
+        replace_inline(values, position, &encoded)
+    return changed, inline_bytes(sketch.length) - inline_bytes(length)
 
 
 def raise_registers(bytearray text not None, registers, Py_ssize_t sparse_bytes_max):

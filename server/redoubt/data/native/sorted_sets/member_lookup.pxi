@@ -26,7 +26,7 @@ cdef enum:
     SLOTS_ADDED = 4
     HINT_BITS = 6
     HINT_MASK = (1 << HINT_BITS) - 1
-    # A hint counts blocks of this many positions, whose offsets fill a cache line.
+    # A search compares blocks of this many entries, whose offsets fill a cache line.
     BLOCK_ENTRIES = 16
     ROW_IDS = 1 << (32 - HINT_BITS)
     # The CPU can wait for about this many buckets at once.
@@ -53,8 +53,13 @@ cdef struct Lookup:
     size_t slot_capacity
 
 
-cdef inline uint32_t _place_of(const Row *row, uint32_t position) noexcept nogil:
-    return row.id << HINT_BITS | min(position // BLOCK_ENTRIES, <uint32_t>HINT_MASK)
+cdef inline uint32_t _place_of(const Row *row, uint32_t position, uint32_t count) noexcept nogil:
+    # The hint is a fraction of the row's `count` entries. Unlike a position, scattered inserts barely change it.
+    return row.id << HINT_BITS | (position << HINT_BITS) // count
+
+
+cdef inline uint32_t _hinted_block(const Row *row, const Slot *slot) noexcept nogil:
+    return ((2 * (slot.place & HINT_MASK) + 1) * row.count >> HINT_BITS + 1) // BLOCK_ENTRIES
 
 
 cdef inline SlotBucket *_bucket_of(const Lookup *lookup, uint32_t hashed) noexcept nogil:
@@ -182,12 +187,12 @@ cdef int _remove_slots(Lookup *lookup, const Row *row, uint32_t first, uint32_t 
 
 
 cdef int _redirect_slots(Lookup *lookup, const Row *row, uint32_t first, uint32_t old_id) except -1:
-    # Follow the entries of a row from `first` on, which have come from another row.
+    # Follow the entries of a row from `first` on, which were in the row `old_id`, and renew their hints.
     cdef uint32_t hashes[FETCHED_MAX]
     cdef uint32_t at
     while lookup.bucket_count and first < row.count:
         for at in range(_hash_entries(lookup, row, first, row.count, hashes)):
-            _slot_in(_bucket_of(lookup, hashes[at]), hashes[at], old_id).place = _place_of(row, first)
+            _slot_in(_bucket_of(lookup, hashes[at]), hashes[at], old_id).place = _place_of(row, first, row.count)
             first += 1
     return 0
 
@@ -217,7 +222,7 @@ cdef Py_ssize_t _search_row(const Row *row, Slot *slot, bytes member, bint is_gu
     # Return the position of a member, or -1. None matches any member with the slot's hash. Other entries shift
     # a position, so the search widens from the hint, and then corrects the hint. A guess reads no member.
     cdef uint32_t distance = 0, last = (row.count - 1) // BLOCK_ENTRIES
-    cdef uint32_t hint = min(slot.place & HINT_MASK, last)
+    cdef uint32_t hint = _hinted_block(row, slot)
     cdef Py_ssize_t found = _search_block(row, hint, slot.hashed, member, is_guess)
     while found < 0 and distance < max(hint, last - hint):
         distance += 1
@@ -225,5 +230,5 @@ cdef Py_ssize_t _search_row(const Row *row, Slot *slot, bytes member, bint is_gu
         if found < 0 and distance <= hint:
             found = _search_block(row, hint - distance, slot.hashed, member, is_guess)
     if distance and found >= 0:
-        slot.place = _place_of(row, found)
+        slot.place = _place_of(row, found, row.count)
     return found

@@ -251,7 +251,8 @@ cdef class ScoreIndex:
             raise IndexError("the ranks are not within the index")
         return self.locate(first, position) if first < past else 0
 
-    cdef int insert(self, Row *row, uint32_t position, double score, bytes member) except -1:
+    cdef int insert(self, Row *row, uint32_t position, double score, bytes member, uint32_t count) except -1:
+        # `count` is the number of entries that the row will have.
         cdef Py_ssize_t length = PyBytes_GET_SIZE(member)
         cdef uint32_t needed = _stored_bytes(member)
         cdef uint32_t hashed = <uint32_t>PyObject_Hash(member) if self.has_lookup else 0
@@ -265,7 +266,7 @@ cdef class ScoreIndex:
             self.reallocate(row, row.count + 1 + (row.count >> 4), live + needed + (live >> 4))
         if self.has_lookup:
             bucket = _bucket_with_room(&self.lookup, hashed, self.count)
-            bucket.slots[bucket.count] = Slot(hashed, _place_of(row, position))
+            bucket.slots[bucket.count] = Slot(hashed, _place_of(row, position, count))
             bucket.count += 1
         _shift(row, position + 1, position, trailing)
         _scores(row)[position] = score
@@ -342,6 +343,7 @@ cdef class ScoreIndex:
         row.last = _scores(row)[half - 1]
         row.count = half
         row.gap_bytes += moved
+        _redirect_slots(&self.lookup, row, 0, row.id)
         self.reallocate(row, half, _live_bytes(row))
         return 0
 
@@ -352,7 +354,7 @@ cdef class ScoreIndex:
             self.insert_row(0, 1, _stored_bytes(member))
         number = min(self.row_of(score, member), self.row_count - 1) if self.count else 0
         row = &self.rows[number]
-        self.insert(row, self.position_in(row, score, member), score, member)
+        self.insert(row, self.position_in(row, score, member), score, member, row.count + 1)
         if row.count > _ROW_MAX or _live_bytes(row) > MEMBER_BYTES_MAX:
             self.split_row(number)
         return 0

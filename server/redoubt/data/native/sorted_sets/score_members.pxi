@@ -3,8 +3,8 @@
 cdef enum:
     # A longer argument is probably not a member, and is slow to hash.
     PREFETCHED_LENGTH_MAX = 255
-    # Inserts have usually moved an entry up since its hint was written.
-    PREFETCHED_BLOCKS = 5
+    # The hinted block and its neighbors.
+    PREFETCHED_BLOCKS = 3
 
 
 cdef inline Row *_row_of_slot(ScoreIndex index, const Slot *slot) noexcept:
@@ -81,8 +81,7 @@ def prefetch_members(ScoreIndex index not None, list commands not None):
             if bucket.slots[position].hashed == hashes[at]:
                 found[found_count] = bucket.slots + position
                 row = _row_of_slot(index, found[found_count])
-                first = (found[found_count].place & HINT_MASK) * BLOCK_ENTRIES
-                first = max(min(first, row.count), <uint32_t>BLOCK_ENTRIES) - BLOCK_ENTRIES
+                first = (max(_hinted_block(row, found[found_count]), 1U) - 1) * BLOCK_ENTRIES
                 prefetch_range(_offsets(row) + first, PREFETCHED_BLOCKS * BLOCK_ENTRIES * sizeof(uint32_t))
                 found_count += 1
                 break
@@ -222,7 +221,7 @@ cdef class ScoreIndexBuilder:
             for at in range(count):
                 left -= 1
                 if self.is_new(self.members[left]):
-                    index.insert(row, row.count, self.scores[left], self.members[left])
+                    index.insert(row, row.count, self.scores[left], self.members[left], len(self.members))
         if not row.count:
             index.delete_row(index.row_count - 1)
         self.members = []

@@ -105,7 +105,7 @@ def test_a_hash_matches_the_python_listpack(pairs: list[tuple[bytes, bytes]]) ->
         is_long = max(len(name), len(value)) > TEXT_BYTES_MAX
         stored.check(actual, *model.put_field(stored.pack, name, value), may_decline=is_long)
         for text in (name, value):
-            assert inline_ops.field(stored.values, KEY, text) == model.field(stored.pack, text)
+            assert inline_ops.field(stored.values, KEY, text, 0) == model.field(stored.pack, text)
 
 
 @given(st.lists(TEXTS, max_size=12))
@@ -163,7 +163,9 @@ def test_the_kernel_and_its_twin_decline_absent_keys_and_return_objects(
         ("exchange_bit", 0, 1),
         ("pop", is_first),
         ("list_length",),
-        ("field", text),
+        ("hash_length", 0),
+        ("field", text, 0),
+        ("increase_field", text, 1),
         ("put_field", text, text),
         ("add_member", text),
         ("put_score", b"1", text),
