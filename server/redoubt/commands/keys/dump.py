@@ -38,16 +38,21 @@ from redoubt.data.native.buckets.ranks import COUNTER_MAX
 from redoubt.data.types.array import SparseArray
 from redoubt.data.types.hash import Hash
 from redoubt.data.types.stream import Stream
-from redoubt.data.types.value import Value
-from redoubt.persist.codec.constants import TYPE_MODULE, VERSION_ARRAYS, VERSION_WRITTEN
+from redoubt.data.types.value import Value, size_of
+from redoubt.hooks.memory import UNCHECKED_BYTES, NoRoom
+from redoubt.persist.codec.constants import VERSION_ARRAYS, VERSION_WRITTEN
 from redoubt.persist.codec.formats import FORMATS, NEEDS_LONG_BACK_LENGTHS, NEEDS_SHORT_BACK_LENGTHS, NEWEST
+from redoubt.persist.codec.source import RdbSource
 from redoubt.persist.rdb.loader import log_rounded
 from redoubt.persist.rdb.payload import (
     BadPayload,
     UntrustedPayload,
+    allows_guard,
     dump,
     dump_in_pieces,
+    empty_source_for,
     is_large,
+    read_in_steps,
     read_value,
     source_of,
     stated_version,
@@ -62,9 +67,6 @@ from redoubt.resp.replies import OK, CommandError, ErrorReply, Pieces, Reply, en
 if TYPE_CHECKING:
     from redoubt.state.server import Session
 
-MODULE_TYPE_BYTE: Final = bytes([TYPE_MODULE])
-# The memory of a JSON document, a Bloom filter or a vector set while it loads, relative to its payload.
-MODULE_GROWTH: Final = 3
 BUSY_KEY: Final = b"BUSYKEY Target key name already exists."
 INVALID_TTL: Final = b"ERR Invalid TTL value, must be >= 0"
 UNTRUSTED: Final = b"ERR DUMP payload version or checksum are wrong"
@@ -160,9 +162,6 @@ def restore_(ctx: Session, argv: list[bytes]) -> Reply:
         return ErrorReply(INVALID_TTL)
     if ctx.is_master_link:
         payload = with_checksum(payload)
-    if payload[:1] == MODULE_TYPE_BYTE:  # Its libraries must not run under the guard of the allocator.
-        ctx.begin_writing()
-        ctx.require_growth(MODULE_GROWTH * len(payload))
     value, disputed_forms = _value_of(ctx, key, payload)
     if due_ms and not options.is_absolute:
         due_ms = min(due_ms + ctx.origin_ms(), INTEGER_MAX)
@@ -176,7 +175,9 @@ def restore_(ctx: Session, argv: list[bytes]) -> Reply:
             commands = [[b"RESTORE", key, b"%d" % due_ms, payload, *words]]
         elif is_large(value) and type_of(plain).rdb_version(plain) == VERSION_WRITTEN:
             ctx.state.memory.compact_with(value, 2 * len(payload))  # For the pieces and their joined form.
-            pieces = dump_in_pieces(plain, True, NEWEST)
+            pieces = dump_in_pieces(
+                plain, True, NEWEST, None if allows_guard(payload) else ctx.require_growth
+            )
             ctx.require_growth(max(_conversion_bytes(key, value, pieces) - len(payload), 0))
         else:
             commands = restore_commands(key, value, due_ms, words)
@@ -291,8 +292,12 @@ def _value_of(ctx: Session, key: bytes, payload: bytes) -> tuple[Value, int]:
     is_checked = _needs_sanitizing(ctx)
     ctx.state.statistics.payloads_checked += is_checked
     try:
-        source = source_of(payload, ctx.state.limits, is_checked)
-        value = read_value(source)
+        if allows_guard(payload):
+            source = source_of(payload, ctx.state.limits, is_checked)
+            value = read_value(source)
+        else:
+            source = empty_source_for(payload, ctx.state.limits, is_checked)
+            value = _read_unguarded(ctx, source, payload)
         if source.has_rounded_number:
             log_rounded(key)
         return value, source.disputed_forms
@@ -301,6 +306,18 @@ def _value_of(ctx: Session, key: bytes, payload: bytes) -> tuple[Value, int]:
     except BadPayload as error:
         found = str(error).encode()
         raise CommandError(b"%s: found %s" % (BAD_FORMAT, found) if found else BAD_FORMAT) from None
+
+
+def _read_unguarded(ctx: Session, source: RdbSource, payload: bytes) -> Value:
+    """Read a value, and measure the memory after each step. Its size does not follow from the payload's."""
+    ctx.begin_writing()
+    try:
+        value = read_in_steps(source, payload, lambda: ctx.require_growth(UNCHECKED_BYTES + 1))
+        ctx.require_growth(min(size_of(value), UNCHECKED_BYTES + 1))
+    except NoRoom as refusal:
+        # The value itself has filled the memory, so waiting for room would repeat the command forever.
+        raise CommandError(refusal.text) from None
+    return value
 
 
 def _needs_sanitizing(ctx: Session) -> bool:

@@ -236,7 +236,7 @@ def add_to_hyperloglog(db: Keyspace, argv: list[bytes], sparse_bytes_max: int, n
         return raised
     if not isinstance(found, tuple):
         return NOT_HANDLED
-    raised = found[0]
+    raised = cast(int, found[0])
     _record_change(db, bucket, key, found[1], raised != 0)
     return raised
 

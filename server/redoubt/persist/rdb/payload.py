@@ -43,6 +43,8 @@ FOOTER_BYTES: Final = VERSION_BYTES + CHECKSUM_BYTES
 WHOLE_BYTES_MAX: Final = 1024 * 1024
 # A string of this size, such as a chunk of a list, costs less as a piece of its own than as a copy.
 SHARED_BYTES_MIN: Final = 1024
+# The input of one step of `read_in_steps`. It expands to at most 1.4 MB.
+STEP_BYTES: Final = 16 * 1024
 # `bytes([number])` and `int.to_bytes` take several times as long as these.
 _BYTES: Final = [bytes([number]) for number in range(256)]
 _pack_checksum: Final = struct.Struct("<Q").pack
@@ -160,12 +162,52 @@ def restore(payload: bytes, limits: Limits | None = None, is_deep: bool = True) 
 
 def source_of(payload: bytes, limits: Limits | None = None, is_deep: bool = True) -> RdbSource:
     """Return a source for `read_value`, or raise UntrustedPayload."""
-    source = RdbSource("payload", limits=limits)
-    source.version = version_of(payload)
-    source.checks_packs = is_deep
+    source = empty_source_for(payload, limits, is_deep)
     source.feed(payload)  # Removing the footer would copy the payload.
     source.gather()
     return source
+
+
+def empty_source_for(payload: bytes, limits: Limits | None, is_deep: bool) -> RdbSource:
+    """Return a source for `read_in_steps`, or raise UntrustedPayload."""
+    source = RdbSource("payload", limits=limits)
+    source.version = version_of(payload)
+    source.checks_packs = is_deep
+    return source
+
+
+def allows_guard(payload: bytes) -> bool:
+    """Return whether the value may be read under the allocator's guard."""
+    if len(payload) == 0 or payload[0] != TYPE_MODULE:
+        return True
+    # The ID follows the type byte and the marker of a 64-bit length.
+    module_type = find_module_type(int.from_bytes(payload[2:10], "big"))
+    return module_type is None or module_type.allows_guard
+
+
+def read_in_steps(source: RdbSource, payload: bytes, between_steps: Callable[[], None]) -> Value:
+    """Like `read_value`, but feed the payload in steps. `between_steps` may raise to abandon the value."""
+    reader: ValueReader | None = None
+    body_bytes = len(payload) - FOOTER_BYTES
+    for first in range(0, body_bytes, STEP_BYTES):
+        if first:
+            between_steps()
+        source.feed(payload[first : min(first + STEP_BYTES, body_bytes)])
+        if not source.gather():
+            continue
+        try:
+            if reader is None:
+                reader = _reader_of(source)
+                source.commit()
+            source.resume()
+            return reader.read(source)
+        except Underrun:
+            source.rewind()
+        except UnsupportedValue as error:
+            raise BadPayload(error.found) from None
+        except (CorruptFile, IndexError):
+            raise BadPayload from None
+    raise BadPayload
 
 
 def read_value(source: RdbSource) -> Value:

@@ -28,6 +28,7 @@ class BloomType(ModuleType):
 
     def __init__(self) -> None:
         super().__init__(BLOOM_INFO, [BloomFilter], ENCODING_VERSION)
+        self.allows_guard = False  # The guard would count the bits twice, although the reader moves them.
 
     def write_fields(self, view: SnapshotView, out: ModuleWriter) -> Iterator[None]:
         assert isinstance(view, BloomView)

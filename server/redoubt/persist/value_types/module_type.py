@@ -50,6 +50,8 @@ class ModuleType(ValueType):
         self.oldest_version = 0
         self.newest_version = 0
         self.version_advice = ""
+        # Whether RESTORE may read a value under the allocator's guard. Otherwise it measures after each step.
+        self.allows_guard = True
         self.module_id = module_id_of(info.name.decode(), encoding_version)
 
     @abstractmethod

@@ -28,6 +28,7 @@ class VectorSetType(ModuleType):
 
     def __init__(self) -> None:
         super().__init__(VECTOR_SET_INFO, [VectorSet], ENCODING_VERSION)
+        self.allows_guard = False  # Its libraries do not survive a failed allocation.
 
     def write_fields(self, view: SnapshotView, out: ModuleWriter) -> Iterator[None]:
         from redoubt.persist.value_types.vector_set_format import write_set
