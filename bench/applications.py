@@ -73,7 +73,7 @@ Results = dict[str, list[Measurement]]
 def main() -> None:
     options = parse_options()
     applications = [APPLICATIONS[name] for name in options.applications]
-    servers = programs(options.build)
+    servers = programs(options.build, options.server)
     for application in applications:
         install(application)
     source = describe_run(options.mode, f"{options.rounds} rounds", machine())
@@ -108,6 +108,7 @@ def parse_options() -> argparse.Namespace:
     parser.add_argument(
         "--build", choices=list(BUILDS), default="compiled", help="Redoubt build. Default: %(default)s."
     )
+    parser.add_argument("--server", default="", help="Path of a redoubt-server that stands for the build.")
     parser.add_argument(
         "--mode",
         choices=list(TITLES),

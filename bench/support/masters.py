@@ -112,11 +112,12 @@ def process_cpu_ns(pid: int) -> int:
     return time.clock_gettime_ns(~pid << 3 | 2)
 
 
-def programs(build: str) -> dict[str, list[str]]:
+def programs(build: str, server: str = "") -> dict[str, list[str]]:
     """Return the commands that start a Redoubt build and the reference servers, with Redoubt first."""
-    if not Path(BUILDS[build]).exists():
-        raise SystemExit(f"The {build} build is not installed. See CONTRIBUTING.md.")
-    return {build: [BUILDS[build]], **peers(REFERENCES)}
+    server = server or BUILDS[build]
+    if not Path(server).exists():
+        raise SystemExit(f"The {build} build is not installed at {server}. See CONTRIBUTING.md.")
+    return {build: [server], **peers(REFERENCES)}
 
 
 @contextmanager
