@@ -42,7 +42,8 @@ def main() -> int:
     Deployment(nodes).install_operator()
     misses = 0
     with ExitStack() as resources:
-        rounds = Rounds(nodes, options.layouts, Path(resources.enter_context(tempfile.TemporaryDirectory())))
+        directory = Path(resources.enter_context(tempfile.TemporaryDirectory()))
+        rounds = Rounds(nodes, options.layouts, directory, lambda line: print(line, flush=True))
         if not options.keep:
             resources.callback(rounds.delete)
         rounds.create()

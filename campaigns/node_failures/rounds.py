@@ -11,8 +11,9 @@ import math
 import secrets
 import time
 from collections import Counter
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
@@ -24,6 +25,8 @@ from campaigns.node_failures.probe import Probe
 from devcluster.deployment import TIMEOUT_S, Deployment, Platform
 
 WRITES_BEFORE: Final = 8
+PLACEMENTS_MAX: Final = 5
+PLACEMENT_PAUSE_S: Final = 15  # Lets the effects of the previous fault pass.
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,7 +50,10 @@ class Result:
 class Rounds:
     """The clusters of one run. `directory` receives their CA files."""
 
-    def __init__(self, platform: Platform, layouts: Iterable[str], directory: Path) -> None:
+    def __init__(
+        self, platform: Platform, layouts: Iterable[str], directory: Path, log: Callable[[str], None]
+    ) -> None:
+        self._log = log
         self._platform = platform
         self._directory = directory
         self._clusters = {Deployment(platform, name): LAYOUTS[name] for name in layouts}
@@ -68,14 +74,7 @@ class Rounds:
         }
         if not hit:
             return []
-        self._for_each(self._recreate_if_displaced)
-        place_leader(Deployment(self._platform), is_hit=failure.hits_leader)
-        self._for_each(lambda one: place_masters(one, hit[one]) if one in hit else None)
-        self._for_each(settle)
-        self._for_each(Deployment.wait_armed)
-        for one, count in hit.items():
-            if any(node_of(one.master_of(shard)) != VICTIM for shard in range(count)):
-                raise RuntimeError(f"a master of {one.name} left {VICTIM} before the fault")
+        self._place(failure, hit)
         # One shard stands for all that keep their master, because the probes compete for the nodes' CPU.
         probes = {
             one: [Probe(one, row["shard"]) for row in one.status("shards")[: hit[one] + 1]] for one in hit
@@ -89,6 +88,32 @@ class Rounds:
         self._wait_for_untainted_node()
         self._for_each(settle)
         return [_result(self._clusters[one], failure, probes[one], hit[one], began_s) for one in hit]
+
+    def _place(self, failure: Failure, hit: dict[Deployment, int]) -> None:
+        """Place the masters and the leader. Start again if one of them has moved by the end."""
+        for _ in range(PLACEMENTS_MAX):
+            self._for_each(self._recreate_if_displaced)
+            place_leader(Deployment(self._platform), is_hit=failure.hits_leader)
+            self._for_each(lambda one: place_masters(one, hit[one]) if one in hit else None)
+            self._for_each(settle)
+            self._for_each(Deployment.wait_armed)
+            if not (moved := ", ".join(self._misplaced(failure, hit))):
+                return
+            self._log(f"  Placing again, because these moved before the fault: {moved}")
+            time.sleep(PLACEMENT_PAUSE_S)
+        raise RuntimeError(f"after {PLACEMENTS_MAX} placements, these still move before the fault: {moved}")
+
+    def _misplaced(self, failure: Failure, hit: dict[Deployment, int]) -> Iterator[str]:
+        for one, count in hit.items():
+            for shard in range(len(one.status("shards"))):
+                with suppress(LookupError):  # A switchover is in progress.
+                    if (node_of(one.master_of(shard)) == VICTIM) == (shard < count):
+                        continue
+                yield f"the master of shard {shard} of {one.name}"
+        operator = Deployment(self._platform)
+        exposed = [one["metadata"]["name"] for one in operator.operator_pods() if node_of(one) == VICTIM]
+        if (operator.operator_leader() in exposed) != failure.hits_leader:
+            yield "the operator's leader"
 
     def _wait_for_untainted_node(self) -> None:
         """The taints outlast NotReady by seconds, in which the operator would undo the next placement."""
