@@ -31,6 +31,7 @@ from campaigns.chaos_options import ChaosOptions
 from campaigns.truth.verdict import coverage
 from campaigns.workloads.registers import PAUSE_S
 from devcluster.deployment import Deployment
+from devcluster.nodes.cluster import offer_commit
 from testbed import utilities
 
 STOP_SIGNALS: Final = (signal.SIGTERM, signal.SIGHUP)  # SIGINT already raises KeyboardInterrupt.
@@ -53,7 +54,7 @@ def main() -> int:
         deployment = Deployment(installed, "chaos")
         deployment.delete()
         if chosen.commit:
-            deployment.install_operator(manifests=chosen.checkout / "manifests")
+            deployment.install_operator(manifests=offer_commit(installed, chosen.commit) / "manifests")
         try:
             chaos = Chaos(deployment, Random(options.seed), archive_store(resources, installed), chosen)
         except ValueError as mistake:

@@ -132,7 +132,7 @@ class ChaosActions:
             self._spec["archive"] = {"store": store, "anew": BASE_BACKUP_EVERY}
         mode = random.choice(MODES)
         mode = self._options.persistence or mode
-        if Fault.LOSE_NODE not in self._faults.lacking:  # Only a devcluster has these classes.
+        if Fault.LOSE_NODE not in self._faults.lacking:  # A single real node lacks these classes.
             can_fill = Fault.FULL_DISK not in self._faults.lacking
             self._spec["storage"] = STORAGE | {"className": SIZED_LOCAL_CLASS if can_fill else LOCAL_CLASS}
         if self._options.commit:

@@ -32,6 +32,7 @@ from campaigns.scenario import Step
 from campaigns.workloads.value_writer import ValueWriter
 from devcluster import commits
 from devcluster.deployment import MANIFESTS, Deployment
+from devcluster.nodes.cluster import offer_commit
 from devcluster.workloads.cluster_writer import ClusterWriter
 from devcluster.workloads.dataset import Dataset
 
@@ -73,7 +74,7 @@ class UpgradeScenario:
 
     def run(self, **spec: Any) -> None:
         """Run all steps on a new cluster with this spec. Raise TimeoutError if a step does not finish."""
-        self._released = commits.build(self._release) / "manifests"
+        self._released = offer_commit(self._deployment.platform, self._release) / "manifests"
         self._spec = spec | {"image": f"redoubt-server:{commits.TAG}{self._release}", "shards": SHARDS[0]}
         with ExitStack() as resources:
             resources.callback(lambda: self._install(MANIFESTS))

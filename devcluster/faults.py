@@ -337,17 +337,12 @@ class RealnodeFaults:
 
     def isolate(self, pod: str, namespace: str = "default") -> None:
         _require(self, Fault.ISOLATE)
-        address = self._pod(pod, namespace)["status"]["podIP"]
-        # Traffic between Pods crosses the bridge. Probes use the OUTPUT chain, so they pass.
-        for direction in ("saddr", "daddr"):
-            self._filter(f"add rule bridge redoubt_realnode forward ip {direction} {address} drop")
+        self._filter(self._pod(pod, namespace), "drop")
 
     def slow(self, pod: str, bytes_per_s: int, namespace: str = "default") -> None:
         _require(self, Fault.SLOW)
-        address = self._pod(pod, namespace)["status"]["podIP"]
         limit = f"limit rate over {bytes_per_s} bytes/second burst {max(bytes_per_s // 4, 16384)} bytes drop"
-        for direction in ("saddr", "daddr"):
-            self._filter(f"add rule bridge redoubt_realnode forward ip {direction} {address} {limit}")
+        self._filter(self._pod(pod, namespace), limit)
 
     def heal_network(self) -> None:
         if not _why_no_packet_filter():
@@ -396,21 +391,25 @@ class RealnodeFaults:
         query = ",".join(f'labels."io.kubernetes.{name}"=="{value}"' for name, value in labels.items())
         known = set(run(*self._ctr(pod), "containers", "list", "--quiet", query).split())
         running = known.intersection(run(*self._ctr(pod), "tasks", "list", "--quiet").split())
-        return running.pop() if running else str(status["containerID"]).removeprefix("containerd://")
+        if not running:
+            raise RuntimeError(f"container {status['name']} of Pod {pod['metadata']['name']} is not running")
+        return running.pop()
 
     def _pod(self, pod: str, namespace: str) -> dict[str, Any]:
         parsed: dict[str, Any] = json.loads(
             run(*self._kubectl, "get", "pod", pod, "-n", namespace, "-o", "json")
         )
+        if not {"podIP", "containerStatuses"} <= parsed["status"].keys():
+            raise RuntimeError(f"Pod {pod} is not running")
         return parsed
 
-    @staticmethod
-    def _filter(rule: str) -> None:
-        chain = "{ type filter hook forward priority 0; policy accept; }"
-        script = (
-            f"add table bridge redoubt_realnode\nadd chain bridge redoubt_realnode forward {chain}\n{rule}\n"
-        )
-        subprocess.run(["nft", "-f", "-"], input=script, text=True, check=True, capture_output=True)
+    def _filter(self, pod: Mapping[str, Any], action: str) -> None:
+        """Apply an action to the packets between Pods. Probes use the OUTPUT chain, so they pass."""
+        table, chain = "bridge redoubt_realnode", "{ type filter hook forward priority 0; policy accept; }"
+        script = f"add table {table}\nadd chain {table} forward {chain}\n"
+        for direction in ("saddr", "daddr"):
+            script += f"add rule {table} forward ip {direction} {pod['status']['podIP']} {action}\n"
+        run("nft", "-f", "-", input=script)
 
 
 class ApiFaults:

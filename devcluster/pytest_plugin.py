@@ -21,7 +21,9 @@ import pytest
 
 from devcluster.api_client import ApiRefusal
 from devcluster.cluster import DevCluster
+from devcluster.deployment import TIMEOUT_S, Deployment
 from devcluster.faults import DevclusterFaults, Fault, Faults, RealnodeFaults
+from devcluster.realnode import Realnode
 
 NAME: Final = "devcluster"
 # The session fixtures that start a control plane: here, in tests/charts and in tests/e2e.
@@ -106,15 +108,17 @@ def namespace(cluster: DevCluster) -> Iterator[str]:
     yield from new_namespace(cluster)
 
 
-def new_namespace(cluster: DevCluster) -> Iterator[str]:
+def new_namespace(cluster: DevCluster | Realnode) -> Iterator[str]:
     """Yield a new namespace with its default ServiceAccount, and then delete its workloads.
 
     Deleting the namespace itself costs more CPU time than most tests, so only a long-lived devcluster does.
     """
     name = f"test-{uuid.uuid4().hex[:8]}"
     cluster.api.request("POST", "/api/v1/namespaces", {"metadata": {"name": name}})
-    account = f"/api/v1/namespaces/{name}/serviceaccounts/default"
-    cluster.wait_until(lambda: cluster.find(account), message=f"ServiceAccount of namespace {name}")
+    accounts = f"/api/v1/namespaces/{name}/serviceaccounts"
+    Deployment(cluster).wait_until(
+        lambda: cluster.read(accounts)["items"], TIMEOUT_S, f"the ServiceAccount of namespace {name}"
+    )
     yield name
     if os.environ.get("REDOUBT_TEST_DEVCLUSTER"):
         cluster.api.request("DELETE", f"/api/v1/namespaces/{name}")

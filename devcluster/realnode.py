@@ -63,10 +63,10 @@ class Realnode:
 
     def read(self, path: str) -> dict[str, Any]:
         """Read an object or a list from the API server by its path."""
-        return self._api.request("GET", path)
+        return self.api.request("GET", path)
 
     @cached_property
-    def _api(self) -> ApiClient:
+    def api(self) -> ApiClient:
         """Polling with kubectl would take CPU time from the Pods that are being measured."""
         config = json.loads(self.kubectl("config", "view", "--minify", "--flatten", "-o", "json"))
         cluster, user = config["clusters"][0]["cluster"], config["users"][0]["user"]

@@ -1,6 +1,6 @@
 """Gives the LoadBalancer Services of one namespace an address, as a cloud's controller does.
 
-Each address is a relay on loopback that adds the delay between two regions. The servers redirect links to
+Each address is a local relay that adds the delay between two regions. The servers redirect links to
 these addresses, so all traffic between the sites is delayed, and closing the relays cuts a site off.
 """
 
@@ -13,6 +13,8 @@ from typing import Any, Final, Self
 from devcluster.api_client import ApiRefusal
 from devcluster.cluster import DevCluster
 from devcluster.deployment import CLIENT_PORT
+from devcluster.nodes.cluster import NodeCluster
+from devcluster.nodes.layout import LOAD_BALANCER_PREFIX
 from testbed.delay_relay import delay_relay
 
 ENTRY: Final = "demo-external"
@@ -23,11 +25,16 @@ FIRST_BLOCK: Final = 170  # Above the address blocks of all devclusters.
 class LoadBalancers:
     """The load balancers of one site. Use the object as a context manager, and do not recreate Services."""
 
-    def __init__(self, cluster: DevCluster, namespace: str, number: int, delay_s: float) -> None:
+    def __init__(
+        self, cluster: DevCluster | NodeCluster, namespace: str, number: int, delay_s: float
+    ) -> None:
         """`number` tells apart the sites that share a devcluster."""
         self._cluster = cluster
         self._path = f"/api/v1/namespaces/{namespace}/services"
-        self._network = f"127.{FIRST_BLOCK + cluster.settings.block}.{number}"
+        if isinstance(cluster, DevCluster):
+            self._network = f"127.{FIRST_BLOCK + cluster.settings.block}.{number}"
+        else:
+            self._network = f"{LOAD_BALANCER_PREFIX}.{number}"
         self._delay_s = delay_s
         self._addresses: dict[str, str] = {}
         self._relayed: set[str] = set()
@@ -78,5 +85,6 @@ class LoadBalancers:
             )
             self._relayed.add(name)
         if not service["status"].get("loadBalancer"):
-            service["status"] = {"loadBalancer": {"ingress": [{"ip": address}]}}
+            # In the default mode, a real kube-proxy would bypass the relay.
+            service["status"] = {"loadBalancer": {"ingress": [{"ip": address, "ipMode": "Proxy"}]}}
             self._cluster.api.request("PUT", f"{self._path}/{name}/status", service)

@@ -33,6 +33,8 @@ def _dispatch(cluster: NodeCluster, chosen: argparse.Namespace) -> int:
         case "down", _:
             cluster.down()
         case "run", True:
+            if chosen.archive:
+                cluster.load_images(chosen.archive, chosen.compiled)
             return cluster.run(chosen.command)
         case "run", False:
             try:
@@ -75,7 +77,7 @@ def _parser() -> argparse.ArgumentParser:
     for loading in (up, images, run):
         about = "Take the compiled server from this virtualenv. Default: the interpreted server."
         loading.add_argument("--compiled", type=_existing, default=compiled, metavar="DIR", help=about)
-        about = "Also load this OCI or Docker archive, such as a release image. You can repeat the option."
+        about = "Load this OCI or Docker archive. Release images replace the checkout's. You can repeat it."
         loading.add_argument(
             "--archive", type=_existing, action="append", default=[], metavar="FILE", help=about
         )

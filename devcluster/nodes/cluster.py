@@ -11,14 +11,18 @@ import secrets
 import shlex
 import shutil
 import subprocess
+import threading
 from collections import Counter
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from functools import cached_property, partial
 from pathlib import Path
 from typing import Any, Final
 
+from devcluster import commits
 from devcluster.certificates import make_certificates, write_kubeconfig
+from devcluster.deployment import Platform
 from devcluster.kubelet.provisioner import LOCAL_CLASS
 from devcluster.nodes import components, images, layout, network
 from devcluster.nodes.daemons import Daemon
@@ -29,6 +33,7 @@ from devcluster.realnode import Realnode, local_volume, with_resolver
 from devcluster.state import State, cache_directory
 
 VOLUMES_PER_NODE: Final = 20
+REFILL_INTERVAL_S: Final = 20
 STORAGE_CLASS: Final = {
     "apiVersion": "storage.k8s.io/v1",
     "kind": "StorageClass",
@@ -44,11 +49,18 @@ def real_platform(directory: str) -> Realnode:
     return cluster if Path(directory) == cluster.directory else Realnode(directory)
 
 
+def offer_commit(platform: Platform, commit: str) -> Path:
+    """Provide the images of an older commit, and return its checkout. A node of your own must have them."""
+    if isinstance(platform, NodeCluster):
+        images.load_commit(platform.machines, commit)
+    return commits.build(commit)
+
+
 class NodeCluster(Realnode):
-    """The machine's cluster of real nodes, running or not."""
+    """The cluster of real nodes that REDOUBT_NODES selects, running or not."""
 
     def __init__(self) -> None:
-        super().__init__(cache_directory() / "nodes")
+        super().__init__(cache_directory() / layout.scoped("nodes"))
         self._state = State(self.directory)
 
     @cached_property
@@ -92,36 +104,53 @@ class NodeCluster(Realnode):
             shutil.rmtree(self.directory)
 
     def load_images(self, archives: Sequence[Path] = (), compiled: Path | None = None) -> None:
-        """Load the images of this checkout, and then the archives, which replace images of the same name."""
+        """Load the archives. Unless they have the server and the operator, also load this checkout."""
         if off := [one.name for one in self.machines if not one.is_on]:
             raise RuntimeError(f"node {off[0]} is powered off. Run `restore-node {off[0]}` first.")
+        release = images.release_among([name for one in archives for name in images.names_in(one)])
         step = Progress("loading the images")
-        images.load_checkout(self.machines, compiled)
+        images.load_sandbox(self.machines)
         for archive in archives:
             images.load_archive(self.machines, archive)
-        (self.directory / "build").write_text("compiled" if compiled or archives else "interpreted")
-        step.done()
+        if release:
+            images.add_names(self.machines, release)
+        else:
+            images.load_checkout(self.machines, compiled)
+        (self.directory / "build").write_text("compiled" if compiled or release else "interpreted")
+        step.done(f"Redoubt from {'the archives' if release else 'this checkout'}")
 
     def run(self, command: Sequence[str]) -> int:
         """Run a command with the cluster's network, DNS and kubectl. Return its exit status."""
         prefix = [*network.inside(network.HUB), *with_resolver(self.directory / "resolv.conf")]
         environment = self.environment | {"REDOUBT_REALNODE": str(self.directory)}
-        return subprocess.run([*prefix, *command], env=environment).returncode
+        ended = threading.Event()
+        threading.Thread(target=self._refill_volumes, args=[ended], daemon=True).start()
+        try:
+            return subprocess.run([*prefix, *command], env=environment).returncode
+        finally:
+            ended.set()
 
     def offer_volumes(self, count: int, size: str = "10Gi") -> None:
-        """Add local volumes until each node has `count` unused ones. A released volume is not reused."""
+        """Give each running node `count` unused volumes. `run` adds more than VOLUMES_PER_NODE on demand."""
         listed = json.loads(self.kubectl("get", "pv", "-o", "json"))["items"]
         unused = Counter(
             Path(one["spec"]["local"]["path"]).parent for one in listed if "claimRef" not in one["spec"]
         )
-        items: list[dict[str, Any]] = [STORAGE_CLASS]
-        for machine in self.machines:
-            for _ in range(count - unused[machine.volumes]):
-                path = machine.volumes / f"{machine.name}-{secrets.token_hex(4)}"
-                machine.seen_from_outside(path).mkdir()
-                items.append(local_volume(path, size, machine.name, LOCAL_CLASS))
-        manifest = json.dumps({"apiVersion": "v1", "kind": "List", "items": items})
-        self.kubectl("apply", "--server-side", "-f", "-", input=manifest)
+        items: list[dict[str, Any]] = [
+            local_volume(machine.add_volume(), size, machine.name, LOCAL_CLASS)
+            for machine in self.machines
+            if machine.is_on
+            for _ in range(min(count, VOLUMES_PER_NODE) - unused[machine.volumes])
+        ]
+        if items:
+            manifest = json.dumps({"apiVersion": "v1", "kind": "List", "items": [STORAGE_CLASS, *items]})
+            self.kubectl("apply", "--server-side", "-f", "-", input=manifest)
+
+    def _refill_volumes(self, ended: threading.Event) -> None:
+        """A released volume is not reused, so a long run needs new volumes."""
+        while not ended.wait(REFILL_INTERVAL_S):
+            with suppress(RuntimeError, OSError, subprocess.TimeoutExpired):  # A node is failing or booting.
+                self.offer_volumes(VOLUMES_PER_NODE)
 
     def _start_control_plane(self, nodes: int, programs: dict[str, str]) -> None:
         state = self._state

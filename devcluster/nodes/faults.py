@@ -18,6 +18,8 @@ from devcluster.nodes.machine import Machine, machines
 from devcluster.state import State
 
 SLOW_DISK_BYTES_PER_S: Final = 2048  # The smallest fsync writes one page, and takes 2 s.
+# A node bridges the packets between its own Pods, and routes all others.
+POD_TABLES: Final = ("bridge pod_faults", "ip pod_faults")
 
 
 class MachineFaults(NodeFaults):
@@ -61,12 +63,15 @@ class NodeClusterFaults(RealnodeFaults):
 
     def __init__(self, state: State) -> None:
         super().__init__(state.root)
+        self._state = state
         self._nodes = MachineFaults(state)
 
     @property
     def lacking(self) -> Mapping[Fault, str]:
-        faults = (Fault.ISOLATE, Fault.SLOW, Fault.FULL_DISK, Fault.SLOW_API)
-        return dict.fromkeys(faults, "its network and disk faults hit whole nodes")
+        return {
+            Fault.FULL_DISK: "the volumes of a node share one disk",
+            Fault.SLOW_API: "only devcluster's kubelet injects it",
+        }
 
     @property
     def nodes(self) -> MachineFaults:
@@ -84,6 +89,23 @@ class NodeClusterFaults(RealnodeFaults):
         machine = self._nodes.machine(manifest["spec"]["nodeName"])
         if not damage_files(machine.seen_from_outside(volumes).glob("*/*")):
             raise RuntimeError(f"{pod} has no RDB or AOF file to damage")
+
+    def heal_network(self) -> None:
+        for machine in machines(self._state).values():
+            if machine.is_on:
+                machine.filter_packets(
+                    "".join(f"add table {one}\ndelete table {one}\n" for one in POD_TABLES)
+                )
+
+    def _filter(self, pod: Mapping[str, Any], action: str) -> None:
+        address, script = pod["status"]["podIP"], ""
+        for table in POD_TABLES:
+            script += (
+                f"add table {table}\nadd chain {table} pods {{ type filter hook forward priority -10; }}\n"
+            )
+            for side in ("saddr", "daddr"):
+                script += f"add rule {table} pods ip {side} {address} {action}\n"
+        self._nodes.machine(pod["spec"]["nodeName"]).filter_packets(script)
 
     def _ctr(self, pod: Mapping[str, Any]) -> list[str]:
         return self._nodes.machine(pod["spec"]["nodeName"]).ctr

@@ -27,7 +27,7 @@ STANDARD_LIBRARY: Final = f"/usr/local/lib/python{sysconfig.get_python_version()
 PACKAGES: Final = f"{STANDARD_LIBRARY}/site-packages"
 LIBRARIES: Final = "/usr/local/lib"
 PYTHON: Final = "/usr/local/bin/python3"
-TOOLS: Final = ("sh", "sleep", "cat", "ls", "rm", "mv", "env")
+TOOLS: Final = ("sh", "sleep", "cat", "ls", "rm", "mv", "env", "true")
 # The second line has the generated Kubernetes client, which tools/container/assemble also removes.
 UNUSED: Final = re.compile(
     r"/(tests?|idlelib|ensurepip|config-3[^/]*)$|\.opt-\d\.pyc$"
@@ -52,14 +52,19 @@ def base_layer() -> Path:
 def write_application_layer(layer: Path, compiled: Path | None) -> None:
     """Pack this checkout. `compiled` is a virtualenv whose compiled server replaces the checkout's."""
     sources = {"redoubt_operator": REPOSITORY / "operator/redoubt_operator"}
-    places = [str(one) for one in (compiled or Path(sys.prefix)).glob("lib/python3*/site-packages")]
-    project = next(iter(metadata.distributions(name="redoubt", path=places)), None)
-    if project is None:
-        raise RuntimeError(f"Redoubt is not installed in {compiled or sys.prefix}. Run `make compiled`.")
     if compiled is None:
         sources["redoubt"] = REPOSITORY / "server/redoubt"
     for source in sources.values():
         compileall.compile_dir(source, quiet=1)  # A container cannot write bytecode.
+    write_installation_layer(layer, compiled or Path(sys.prefix), sources)
+
+
+def write_installation_layer(layer: Path, environment: Path, sources: dict[str, Path]) -> None:
+    """Pack the Redoubt of a virtualenv. `sources` has packages that replace the installed ones."""
+    places = [str(one) for one in environment.glob("lib/python3*/site-packages")]
+    project = next(iter(metadata.distributions(name="redoubt", path=places)), None)
+    if project is None:
+        raise RuntimeError(f"Redoubt is not installed in {environment}. Run `make compiled`.")
     with tarfile.open(layer, "w", dereference=True) as archive:
         for name, path in (_top_level([project]) | sources).items():
             archive.add(path, f"{PACKAGES}/{name}")

@@ -1,11 +1,12 @@
 """The addresses of the real nodes, and the programs that they need.
 
-The names of the namespaces and cgroups are fixed, so a machine runs one such cluster at a time.
+Every cluster has the same addresses in its own network. REDOUBT_NODES selects a cluster by its name.
 """
 
 from __future__ import annotations
 
 import os
+import re
 import shutil
 from pathlib import Path
 from typing import Final
@@ -13,7 +14,9 @@ from typing import Final
 from devcluster import prebuilt, toolchain
 from devcluster.state import Settings
 
+NODE_RANGE: Final = "10.250.0.0/16"
 POD_RANGE: Final = "10.244.0.0/16"
+LOAD_BALANCER_PREFIX: Final = "10.251"  # A test in the hub can listen on any address with this prefix.
 CONTROL_PLANE: Final = "10.250.0.1"
 API_PORT: Final = 6443
 CNI_PLUGINS: Final = Path("/usr/lib/cni")
@@ -47,6 +50,14 @@ class NodeSettings(Settings):
         return f"10.250.{index + 1}.2"
 
 
+def scoped(name: str) -> str:
+    """Return the name of a directory, namespace or cgroup for the cluster in REDOUBT_NODES."""
+    cluster = os.environ.get("REDOUBT_NODES", "")
+    if not re.fullmatch("[a-z0-9]{0,16}", cluster):  # The path of a socket has a length limit.
+        raise RuntimeError(f"REDOUBT_NODES must be up to 16 lower-case letters and digits, not {cluster!r}")
+    return f"{name}-{cluster}" if cluster else name
+
+
 def require_root() -> None:
     """Raise RuntimeError for any other user."""
     if os.geteuid() != 0:
@@ -58,8 +69,8 @@ def programs() -> dict[str, str]:
     if missing := [name for name in SYSTEM_PROGRAMS if not shutil.which(name)]:
         raise RuntimeError(f"{', '.join(missing)} not found. Run: apt-get install {SYSTEM_PACKAGES}")
     # A kubelet may be older than its control plane.
-    sources = toolchain.SOURCES
-    version = sources[toolchain.kubernetes_version()].package or sources[toolchain.DEFAULT_VERSION].package
+    default = toolchain.SOURCES[toolchain.DEFAULT_VERSION]
+    version = toolchain.SOURCES.get(toolchain.kubernetes_version(), default).package or default.package
     directory = prebuilt.install(f"kubernetes-node=={version}", COREDNS_PACKAGE)
     return toolchain.binaries() | {
         name: str(directory / name) for name in ("kubelet", "kube-proxy", "coredns")

@@ -5,6 +5,7 @@ boot.py runs inside the node. The disk and the images survive a power cut.
 
 from __future__ import annotations
 
+import secrets
 import subprocess
 import sys
 from pathlib import Path
@@ -13,7 +14,7 @@ from typing import Final
 from devcluster.commands import run
 from devcluster.nodes import cgroups, network
 from devcluster.nodes.daemons import Daemon
-from devcluster.nodes.layout import NodeSettings
+from devcluster.nodes.layout import NodeSettings, scoped
 from devcluster.state import State
 
 DISK_BYTES: Final = 20 << 30  # The file is sparse.
@@ -31,7 +32,7 @@ class Machine:
         self.address: Final = self.settings.node_address(index)
         self.pod_range: Final = f"10.244.{index + 1}.0/24"
         self.addresses: Final = f"{{ {self.address}, {self.pod_range} }}"
-        self.cgroup: Final = f"redoubt-{self.name}"
+        self.cgroup: Final = scoped(f"redoubt-{self.name}")
         self.directory: Final = state.root / self.name
         self.disk: Final = self.directory / "disk"
         self.volumes: Final = self.directory / "volumes"  # Only the node sees its disk mounted here.
@@ -78,6 +79,16 @@ class Machine:
         if not self.is_on:
             raise RuntimeError(f"node {self.name} is powered off")
         return Path(f"/proc/{self.init.process_id}/root{path}")
+
+    def add_volume(self) -> Path:
+        """Create an empty directory on the disk, and return its path in the node."""
+        name = f"{self.name}-{secrets.token_hex(4)}"
+        (self._mounted_disk() / name).mkdir()
+        return self.volumes / name
+
+    def filter_packets(self, script: str) -> None:
+        """Run an nftables script in the node's network."""
+        run("nsenter", "--net", f"--target={self.init.process_id}", "nft", "-f", "-", input=script)
 
     def stall_disk(self) -> None:
         run("fsfreeze", "--freeze", self._mounted_disk())

@@ -12,7 +12,7 @@ from typing import Final
 
 from devcluster.commands import run
 from devcluster.node_faults import drop_rules
-from devcluster.nodes.layout import CONTROL_PLANE
+from devcluster.nodes.layout import CONTROL_PLANE, LOAD_BALANCER_PREFIX, scoped
 
 HUB: Final = "hub"
 NAMESPACES: Final = Path("/run/netns")
@@ -37,6 +37,7 @@ def create_hub() -> None:
         f"address add {CONTROL_PLANE}/32 dev sink",
         "link set sink up",
         "route add default dev sink",
+        f"route add local {LOAD_BALANCER_PREFIX}.0.0/16 dev lo",
     )
 
 
@@ -89,4 +90,4 @@ def _configure(name: str, *commands: str) -> None:
 
 
 def _namespace(name: str) -> str:
-    return f"redoubt-{name}"
+    return scoped(f"redoubt-{name}")

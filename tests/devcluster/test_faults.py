@@ -14,7 +14,12 @@ import pytest
 from devcluster.faults import ApiFaults, Fault, FaultLacking, RealnodeFaults, undelivered_bytes
 from tests.devcluster.test_toolchain import write_program
 
-POD = {"status": {"containerStatuses": [{"name": "server", "containerID": "containerd://abc"}]}}
+POD = {
+    "status": {
+        "podIP": "10.244.1.2",
+        "containerStatuses": [{"name": "server", "containerID": "containerd://abc"}],
+    }
+}
 
 
 def test_the_api_alone_can_only_delete(tmp_path: Path) -> None:

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
@@ -19,7 +19,7 @@ import pytest
 from devcluster.cluster import DevCluster
 from devcluster.deployment import TIMEOUT_S, Deployment, Platform
 from devcluster.faults import Fault
-from devcluster.nodes.cluster import real_platform
+from devcluster.nodes.cluster import NodeCluster, real_platform
 from devcluster.pytest_plugin import GO_TUNING
 from devcluster.pytest_plugin import pytest_configure as pytest_configure
 from devcluster.realnode import Realnode
@@ -62,8 +62,7 @@ def wait_for_writes(deployment: Deployment, *writers: Writer, count: int = 20) -
 def kill_together(deployment: Deployment, pods: list[str]) -> None:
     """Kill several Pods so that none can copy data from another in between."""
     faults = deployment.platform.faults
-    is_devcluster = isinstance(deployment.platform, DevCluster)  # containerd cannot kill a paused task.
-    for fault in (faults.freeze, faults.kill) if is_devcluster else (faults.kill,):
+    for fault in (faults.freeze, faults.kill):
         for pod in pods:
             fault(pod, deployment.namespace)
 
@@ -108,6 +107,23 @@ def _platform(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Platform]:
         cluster.faults.delivers_before_kill = True
         Deployment(cluster).install_operator()
         yield cluster
+
+
+@pytest.fixture(autouse=True)
+def recovered_nodes(request: pytest.FixtureRequest) -> Iterator[None]:
+    """Keep the next test from starting while a real node boots or an operator Pod restarts."""
+    platform = request.getfixturevalue("platform") if "platform" in request.fixturenames else None
+    yield
+    if isinstance(platform, NodeCluster):
+        operator = Deployment(platform)
+        operator.wait_until(lambda: _has_recovered(operator), TIMEOUT_S, "the nodes and the operator recover")
+
+
+def _has_recovered(operator: Deployment) -> bool:
+    with suppress(OSError, KeyError):
+        operator_metric(operator, "reconciles_total")  # Every operator Pod answers.
+        return not any(one["spec"].get("taints") for one in operator.platform.read("/api/v1/nodes")["items"])
+    return False
 
 
 @pytest.fixture

@@ -9,9 +9,6 @@ import sys
 import textwrap
 from pathlib import Path
 
-import pytest
-
-from devcluster.cluster import DevCluster
 from devcluster.deployment import REPOSITORY, Deployment
 
 BLOCK = re.compile(r"^( *)```sh\n(.*?)^\1```", re.MULTILINE | re.DOTALL)
@@ -35,8 +32,6 @@ def commands_by_section(guide: str, part: str = "") -> dict[str, str]:
 
 def run_as_printed(deployment: Deployment, commands: str) -> str:
     """Run commands with this cluster's name in place of `demo`, and return their output."""
-    if not isinstance(deployment.platform, DevCluster):
-        pytest.skip("only a devcluster puts its kubectl on the PATH")
     environment = dict(deployment.platform.environment)
     environment["PATH"] += os.pathsep + str(Path(sys.executable).parent)
     script = re.sub(r"\bdemo\b", deployment.name, commands)

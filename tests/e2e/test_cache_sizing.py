@@ -15,6 +15,7 @@ from playwright.sync_api import sync_playwright
 from devcluster.deployment import TIMEOUT_S, Deployment
 from testbed import utilities
 from tests.e2e.conftest import create
+from tests.e2e.console_access import console_page
 from tests.e2e.guide_commands import commands_by_section, run_as_printed
 
 pytestmark = pytest.mark.cluster
@@ -76,11 +77,11 @@ class Application:
 
 
 def check_console(deployment: Deployment, application: Application) -> None:
-    with sync_playwright() as playwright:
+    with console_page(deployment) as url, sync_playwright() as playwright:
         page = playwright.chromium.launch(
             executable_path=utilities.browser(), args=["--no-sandbox"]
         ).new_page()
-        page.goto(f"{deployment.console()}/#default/{deployment.name}")
+        page.goto(url)
         current = page.locator(".curve .current")
         application.run_until(
             lambda: "192Mi" in "".join(current.all_text_contents()), "the console draws the curve"

@@ -10,10 +10,10 @@ import pytest
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Browser, Locator, Page, expect, sync_playwright
 
-from devcluster.cluster import DevCluster
 from devcluster.deployment import TIMEOUT_S, Deployment
 from devcluster.workloads.dataset import Dataset
 from testbed import utilities
+from tests.e2e.console_access import console_page
 
 pytestmark = pytest.mark.cluster
 TIMEOUT_MS = 120_000
@@ -39,15 +39,19 @@ def browser() -> Iterator[Browser]:
 
 
 @pytest.fixture(scope="module")
-def broken(browser: Browser, shared: Deployment) -> Broken:
-    if not isinstance(shared.platform, DevCluster):
-        pytest.skip("elsewhere the way to the console is `kubectl redoubt console`")
+def url(shared: Deployment) -> Iterator[str]:
+    with console_page(shared) as found:
+        yield found
+
+
+@pytest.fixture(scope="module")
+def broken(browser: Browser, shared: Deployment, url: str) -> Broken:
     expect.set_options(timeout=TIMEOUT_MS)
     Dataset(KEYS, 100, "console").write(shared.cluster_client())
     killed, heir = (f"{shared.name}-0-{serial}" for serial in (0, 1))
     page = browser.new_page(viewport={"width": 1300, "height": 900})
     page.set_default_timeout(TIMEOUT_MS)
-    page.goto(f"{shared.console()}/#default/{shared.name}")
+    page.goto(url)
     expect(member(page, killed)).to_have_class(re.compile("master good"))
     shared.platform.faults.kill(killed)
     # Keep the restarted member down until the page has shown it. A busy browser would miss the moment.

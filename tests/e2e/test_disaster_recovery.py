@@ -19,6 +19,7 @@ from campaigns.sites.counters import Counters, try_increment
 from campaigns.sites.load_balancers import LoadBalancers
 from devcluster.cluster import DevCluster
 from devcluster.deployment import REPOSITORY, TIMEOUT_S, Deployment, Platform
+from devcluster.nodes.cluster import NodeCluster
 from devcluster.pytest_plugin import new_namespace
 from redoubt_operator.resource.sites import NOT_A_MEMBER, SELF_IS_FIXED
 from testbed.archive_store import ArchiveStore
@@ -35,7 +36,7 @@ DELAY_S = 0.04
 class Regions:
     """The contexts eu and us, and a shell in which both exist."""
 
-    def __init__(self, stack: ExitStack, cluster: DevCluster, directory: Path) -> None:
+    def __init__(self, stack: ExitStack, cluster: DevCluster | NodeCluster, directory: Path) -> None:
         self.directory = directory
         self.sites, self.networks = {}, {}
         page = (REPOSITORY / "docs" / "how-to" / GUIDE).read_text()
@@ -70,8 +71,8 @@ class Regions:
 
 @pytest.fixture
 def regions(platform: Platform, tmp_path: Path) -> Iterator[Regions]:
-    if not isinstance(platform, DevCluster):
-        pytest.skip("the load balancers listen on the loopback of a devcluster")
+    if not isinstance(platform, DevCluster | NodeCluster):
+        pytest.skip("a node of your own has no addresses for the load balancers")
     with ExitStack() as stack:
         yield Regions(stack, platform, tmp_path)
 

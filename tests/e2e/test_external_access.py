@@ -20,6 +20,7 @@ from redis.cluster import RedisCluster
 
 from devcluster.deployment import TIMEOUT_S, Deployment, Platform
 from devcluster.nodes.cluster import NodeCluster
+from devcluster.nodes.layout import NODE_RANGE
 from devcluster.realnode import Realnode
 from redoubt_operator.resource.expose import (
     GATEWAY_MISSING,
@@ -228,6 +229,8 @@ def outside(node: Realnode) -> Iterator[list[str]]:
                 subprocess.run(words.split(), check=True)
             for words in (f"ip addr add {address} dev eth0", "ip link set eth0 up", "ip link set lo up"):
                 subprocess.run([*enter, *words.split()], check=True)
+            if isinstance(node, NodeCluster):  # The client reaches all nodes, but no Pod or Service.
+                subprocess.run([*enter, "ip", "route", "add", NODE_RANGE, "via", node.address], check=True)
             yield enter
         finally:
             holder.kill()
@@ -238,8 +241,6 @@ def test_an_application_in_another_network_survives_a_failover(
 ) -> None:
     if not isinstance(platform, Realnode):
         pytest.skip("a devcluster has no ports of nodes")
-    if isinstance(platform, NodeCluster):
-        pytest.skip("the outside client has a route only to a node on this machine's own address")
     deployment.apply(shards=3, replicasPerShard=1, resources=RESOURCES, expose={"type": "NodePort"})
     deployment.wait_ready()
     deployment.wait_synced()
@@ -268,4 +269,5 @@ def test_an_application_in_another_network_survives_a_failover(
     seen = json.loads(told.splitlines()[-1])
     print(f"{seen['acknowledged']} writes from outside, nodes {seen['nodes']}")
     assert seen["missing"] == [] and seen["errors"] == []
-    assert set(seen["nodes"]) <= {f"{host}:{port}" for port in ports.values()}
+    hosts = {host, *(pod["status"]["hostIP"] for pod in deployment.pods())}
+    assert set(seen["nodes"]) <= {f"{host}:{port}" for host in hosts for port in ports.values()}

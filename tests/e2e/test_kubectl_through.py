@@ -4,34 +4,18 @@ from __future__ import annotations
 
 import json
 import subprocess
-import sys
 import urllib.request
-from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
 import yaml
 
-from devcluster.deployment import OPERATOR_NAMESPACE, TIMEOUT_S, Deployment, Platform
+from devcluster.deployment import OPERATOR_NAMESPACE, TIMEOUT_S, Deployment
 from redoubt_operator.model.names import API_VERSION, USER_KIND
+from tests.e2e.console_access import PLUGIN, console
 
 pytestmark = pytest.mark.cluster
-PLUGIN = (sys.executable, "-m", "redoubt_operator.kubectl.plugin")
 SHARED_SPEC = {"shards": 2, "replicasPerShard": 0}
-
-
-@contextmanager
-def console(platform: Platform, name: str) -> Iterator[str]:
-    """Run the command as a person does, and yield the line that it prints."""
-    with subprocess.Popen(
-        [*PLUGIN, "console", name], env=platform.environment, stdout=subprocess.PIPE, text=True
-    ) as process:
-        assert process.stdout is not None
-        try:
-            yield process.stdout.readline().strip()
-        finally:
-            process.terminate()
 
 
 def clusters(address: str) -> list[str]:

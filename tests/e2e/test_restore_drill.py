@@ -13,7 +13,8 @@ import pytest
 
 from devcluster import commits
 from devcluster.cluster import DevCluster
-from devcluster.deployment import Deployment
+from devcluster.deployment import Deployment, Platform
+from devcluster.nodes.cluster import NodeCluster, offer_commit
 from devcluster.workloads.cluster_writer import ClusterWriter
 from testbed.archive_store import ArchiveStore
 from tests.e2e.conftest import RESOURCES, WRITE_PAUSE_S, create, wait_for_writes
@@ -31,8 +32,8 @@ KEYS = [f"before:{number}" for number in range(20)]
 @pytest.fixture
 def copy(deployment: Deployment) -> Iterator[Deployment]:
     platform = deployment.platform
-    if not isinstance(platform, DevCluster):
-        pytest.skip("only a devcluster has its volumes on this machine")
+    if not isinstance(platform, DevCluster | NodeCluster):
+        pytest.skip("the test cannot copy the volumes of a node of your own")
     namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"generateName": "drill-"}}
     made = json.loads(platform.kubectl("create", "-f", "-", "-o", "json", input=json.dumps(namespace)))
     copy = Deployment(platform, deployment.name, made["metadata"]["name"])
@@ -57,13 +58,22 @@ def restore(copy: Deployment, manifest: dict[str, Any]) -> None:
     )
 
 
+def copy_files(platform: Platform, volume: dict[str, Any]) -> None:
+    """Copy a volume's directory, and put the copy into the volume's spec."""
+    place = volume.get("hostPath") or volume["local"]
+    source = Path(place["path"])
+    if isinstance(platform, NodeCluster):
+        [node] = [one for one in platform.machines if one.volumes == source.parent]
+        source = node.seen_from_outside(source)
+    subprocess.run(["cp", "-a", source, f"{source}-copy"], check=True)  # Keeps the files' owner.
+    place["path"] += "-copy"
+
+
 def restore_namespace(original: Deployment, copy: Deployment, kinds: str) -> None:
     for claim in listed(original, "pvc"):
         volume = original.platform.read(f"/api/v1/persistentvolumes/{claim['spec']['volumeName']}")
-        source = volume["spec"]["hostPath"]["path"]
         name = f"{volume['metadata']['name']}-copy"
-        subprocess.run(["cp", "-a", source, f"{source}-copy"], check=True)  # Keeps the files' owner.
-        volume["spec"]["hostPath"]["path"] = f"{source}-copy"
+        copy_files(original.platform, volume["spec"])
         volume["spec"]["claimRef"] = {"namespace": copy.namespace, "name": claim["metadata"]["name"]}
         restore(copy, volume | {"metadata": {"name": name}})
         claim["spec"]["volumeName"] = name
@@ -168,7 +178,7 @@ def test_a_shared_bucket_keeps_both_archives_and_schedules(
 def test_older_volumes_are_copied_and_the_image_changes_in_both_directions(
     deployment, copy, tmp_path
 ) -> None:
-    commits.build(UNAUTHENTICATED_RELEASE)
+    offer_commit(deployment.platform, UNAUTHENTICATED_RELEASE)
     older, current = f"redoubt-server:{commits.TAG}{UNAUTHENTICATED_RELEASE}", "redoubt-server:0.1.0"
     create(deployment, **STORED, shards=1, image=older)
     drill(deployment, copy, "secret", tmp_path, image=current)
