@@ -30,9 +30,23 @@ _PREFIX: Final = re.compile(_STAMP + r". ")
 # The code with which a server ends its last log line if the content of its files is invalid.
 _FILES_DAMAGED: Final = "[FilesDamaged]"
 _TOO_LARGE: Final = "OOM The dataset does not fit"
-# Released servers have no code. Only invalid content has a position, and an unknown command is not damage.
+# What a server says that it expected if an intact file has a command or a value that it does not support.
+_UNSUPPORTED: Final = (
+    "a known command",
+    "a command that",
+    "a value of a known type",
+    "a value that this installation can load",
+    "data without modules",
+    "[^,]*encoding version",
+    "a JSON document",
+    "valid parameters and 64-bit hashes",
+    "the header of a vector set",
+    "Redis's projection matrix",
+    "a valid vector",
+)
+# Early releases have no code. Only an error about the content of a file has a position.
 _RELEASED_DAMAGE: Final = re.compile(
-    r"Fatal error loading the DB.* at byte \d+: expected (?!a known command|a command that)"
+    rf"Fatal error loading the DB.* at byte \d+: expected (?!{'|'.join(_UNSUPPORTED)})"
 )
 
 

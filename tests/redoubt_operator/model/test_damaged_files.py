@@ -1,16 +1,20 @@
 """The operator recognizes damaged files in the log of a real server."""
 
+import ast
 from contextlib import closing
 from pathlib import Path
 
 import pytest
 
+from redoubt.persist.codec.constants import CorruptFile, UnsupportedValue
 from redoubt.persist.replay.errors import FILES_DAMAGED
 from redoubt_operator.model.container_failures import has_damaged_files
 from redoubt_operator.model.observation import Container, Termination
 from testbed.processes import server_process
 
 pytestmark = pytest.mark.process
+
+LOADERS = Path(__file__).parents[3] / "server/redoubt/persist"
 
 
 @pytest.mark.parametrize(
@@ -38,3 +42,27 @@ def test_zero_bytes_in_a_file_are_reported_as_damage(pattern, options):
     log = str(refusal.value)
     assert FILES_DAMAGED in log
     assert has_damaged_files(Container(last_termination=Termination(1, "Error", 0.0, message=log[-2048:])))
+
+
+def is_damage(error: CorruptFile, code: str = "") -> bool:
+    log = f"Fatal error loading the DB, check server logs. Exiting. {error} {code}"
+    return has_damaged_files(Container(last_termination=Termination(1, "Error", 0.0, message=log)))
+
+
+def test_no_unsupported_value_is_reported_as_damage():
+    arguments = [
+        node.args[0]
+        for path in LOADERS.rglob("*.py")
+        for node in ast.walk(ast.parse(path.read_text()))
+        if isinstance(node, ast.Call) and ast.unparse(node.func).endswith("source.unsupported")
+    ]
+    texts = [str(one.value) for one in arguments if isinstance(one, ast.Constant)]
+    assert len(arguments) - len(texts) == 1, "add examples of each computed text below"
+    texts += ["ReJSON-RL data up to encoding version 3", "ReJSON-RL data from encoding version 2 on"]
+    assert [text for text in texts if is_damage(UnsupportedValue("dump.rdb", 9, text, "another"))] == []
+
+
+def test_damage_with_similar_words_is_still_reported():
+    assert is_damage(CorruptFile("dump.rdb", 9, "an opcode or a value of a known type", "the byte 99"))
+    assert is_damage(CorruptFile("dump.rdb", 9, "a valid value", "a truncated value"))
+    assert is_damage(CorruptFile("dump.rdb", 9, "a JSON document", "nothing"), FILES_DAMAGED)
