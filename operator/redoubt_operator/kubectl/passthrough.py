@@ -26,8 +26,10 @@ from redoubt_operator.model.names import LEASE_NAME, PORT_CONSOLE
 
 POLL_INTERVAL_S: Final = 2.0
 PASSWORD_PATH: Final = "/etc/redoubt-auth/password"
-# Like the server, skip one byte order mark.
-READ_PASSWORD: Final = rf"LC_ALL=C sed '1s/^\xef\xbb\xbf//' {PASSWORD_PATH}"
+# Like the server, skip one byte order mark. The shell removes the mark, because an image may lack sed.
+READ_PASSWORD: Final = (
+    rf'text=$(cat {PASSWORD_PATH}); mark=$(printf "\357\273\277"); printf %s "${{text#"$mark"}}"'
+)
 KEY_SURVEYS: Final = frozenset({"--bigkeys", "--memkeys", "--memkeys-samples", "--hotkeys"})
 FORWARDED: Final = re.compile(rb"Forwarding from 127\.0\.0\.1:(\d+)")
 
@@ -38,9 +40,11 @@ LOGIN: Final = (
     "[ ! -f /etc/redoubt-tls/ca.crt ] || set -- --tls --cacert /etc/redoubt-tls/ca.crt "
     '--cert /etc/redoubt-tls/tls.crt {key_option} /etc/redoubt-tls/tls.key "$@"; '
 )
-CLIENT: Final = LOGIN.format(key_option="--key") + 'exec redoubt-cli --user default -c -h "$POD_IP" "$@"'
+CLIENT: Final = (
+    LOGIN.replace("{key_option}", "--key") + 'exec redoubt-cli --user default -c -h "$POD_IP" "$@"'
+)
 CUTOVER: Final = (
-    LOGIN.format(key_option="--cert-key") + 'exec redoubt-follow cutover --to "$POD_IP:6379" "$@"'
+    LOGIN.replace("{key_option}", "--cert-key") + 'exec redoubt-follow cutover --to "$POD_IP:6379" "$@"'
 )
 
 

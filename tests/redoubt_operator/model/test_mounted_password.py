@@ -1,6 +1,7 @@
 """The password file that Pods mount gives a server exactly the password of the user's Secret."""
 
 import base64
+import shutil
 import subprocess
 
 import pytest
@@ -26,4 +27,6 @@ def test_the_server_and_the_plugin_read_the_recorded_password(tmp_path, password
     with server_process("--requirepass-file", str(tmp_path / "password")) as server:
         assert server.connect().ask("AUTH", password).text == b"OK"
     script = READ_PASSWORD.replace(PASSWORD_PATH, "password")
-    assert subprocess.check_output(["sh", "-c", script], cwd=tmp_path) == password.encode()
+    (tmp_path / "cat").symlink_to(shutil.which("cat"))  # A minimal image has few other programs.
+    read = subprocess.check_output(["/bin/sh", "-c", script], cwd=tmp_path, env={"PATH": str(tmp_path)})
+    assert read == password.encode()
