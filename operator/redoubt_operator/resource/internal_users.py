@@ -4,8 +4,8 @@ Each user has only the commands that it needs, and neither can use ordinary data
 can read all data with PSYNC, and the operator can change directives and users. Their password, from
 `spec.auth`, therefore remains an administrator's password.
 
-The rules must cover the operator's commands in act/ and observe/, and the commands that servers send to each
-other for replication, failover, search and slot migration.
+The rules must cover the operator's commands in act/, observe/ and console/, and the commands that servers
+send to each other for replication, failover, search and slot migration.
 """
 
 from typing import Final
@@ -28,6 +28,7 @@ _OPERATOR_RULES: Final = (
     *("+cluster|nodes", "+cluster|slot-stats", "+cluster|getslotmigrations"),
     *("+cluster|meet", "+cluster|forget", "+cluster|set-config-epoch", "+cluster|failover"),
     *("+cluster|addslotsrange", "+cluster|migrateslots", "+cluster|cancelslotmigrations"),
+    "+slowlog|get",
     # Closing an open slot returns its keys to the owner.
     *("~*", "+cluster|setslot", "+cluster|getkeysinslot", "+migrate", "+restore-asking", "+select"),
 )

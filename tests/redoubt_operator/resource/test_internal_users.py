@@ -37,6 +37,7 @@ OF_DATA = (
     *("GET key", "SET key value", "MGET key", "DEL key", "DUMP key", "KEYS *", "SCAN 0", "RANDOMKEY"),
     *("EVAL return 0", "FLUSHALL", "SUBSCRIBE channel", "MONITOR", "SHUTDOWN", "CLUSTER RESET"),
 )
+OF_CONSOLE = ("SLOWLOG GET 10", "CLUSTER SLOT-STATS ORDERBY CPU-USEC LIMIT 10 DESC")
 # What members say to each other: replication, moves of slots, and questions about who owns what.
 OF_MEMBERS = (
     *("PING", "REPLCONF listening-port 6379", "REPLCONF ACK 1", "PSYNC ? -1", "CLUSTER NODES"),
@@ -105,7 +106,7 @@ async def commands_of_the_operator() -> list[list[str]]:
     ]
     assert {type(one) for one in actions} == set(get_args(do.ServerAction))
     sent += [[str(word) for word in command_of(one)] for one in actions]
-    return sent + [words.split(" ") for words in OF_STEPS]
+    return sent + [words.split(" ") for words in (*OF_STEPS, *OF_CONSOLE)]
 
 
 def test_internal_users_can_run_their_commands_but_cannot_access_data(tmp_path: Path) -> None:
