@@ -57,7 +57,7 @@ async def begin_restore(
         chosen = _select_backup(found, cluster, wanted.backup, has_archive="archive" in known)
         source = _named(chosen)
         shards = shards or (None if old else chosen["status"].get("shards"))
-        note = _omitted(chosen, old or {})
+        note = _omitted(chosen, old) if old else _defaults_warning(cluster, new)
     elif old is not None and "archive" in known:
         if not wanted.is_unchecked:
             check_time(old, wanted.time_ms, time.time())
@@ -81,6 +81,13 @@ async def begin_restore(
         raise
     if note:
         on_progress(note)
+
+
+def _defaults_warning(cluster: str, new: str) -> str:
+    return (
+        f"Warning: RedoubtCluster {cluster} no longer exists, so {new} has no volumes, memory limit, TLS or "
+        "ACL users. For production, add spec.bootstrap.backup to your own manifest instead."
+    )
 
 
 def _omitted(backup: Json, cluster: Json) -> str:

@@ -147,6 +147,7 @@ GROWING = {"dataset_growth_bytes": 5 * MIB, "dataset_growth_seconds": 1800}
             [shard(0, 20), shard(1, 60)],
             "1.5 times the data of an average shard. Run kubectl redoubt rebalance.",
         ),
+        ([shard(0, 2), shard(1, 6)], ""),
         ([shard(0, 20), shard(1, 60, slots=1)], "About 100% is in slot 0"),
         ([shard(0, 20, mem_clients_normal=30 * MIB)], "Client buffers use 30.0Mi on shard 0."),
     ],

@@ -99,7 +99,8 @@ def test_the_old_cluster_may_be_gone(
 ) -> None:
     api = api_with()
     serve_soon(api, monkeypatch)
-    assert command(api, tmp_path, capsys, "restore", "cache", "again").status == 0
+    ended = command(api, tmp_path, capsys, "restore", "cache", "again")
+    assert ended.status == 0 and "cache no longer exists, so again has no volumes" in ended.errors
     assert api.objects[f"{API}/redoubtclusters/again"]["spec"]["shards"] == 3
     ended = command(api, tmp_path, capsys, "restore", "cache", "other", "--time", "2026-01-31T14:05:00Z")
     assert ended.status == 1 and "there is no RedoubtCluster cache with spec.archive" in ended.errors

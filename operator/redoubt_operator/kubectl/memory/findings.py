@@ -11,6 +11,8 @@ from typing import Final
 from redoubt_operator.kube.resources import Json
 from redoubt_operator.kubectl.ages import format_duration
 from redoubt_operator.kubectl.memory.report import OTHER, percent
+from redoubt_operator.model.slots import SLOTS
+from redoubt_operator.plan.scaling.slot_placement import SLOT_BYTES_MIN
 
 FULL_PERCENT: Final = 90
 FORECAST_S_MAX: Final = 7 * 86_400
@@ -87,7 +89,8 @@ def _skew(report: Json) -> Iterator[str]:
             f"{text} About {slot['shardPercent']:.0f}% is in slot {slot['slot']}, which no resharding can "
             f"divide. Check the hash tag or the size of keys such as {slot['exampleKey']}."
         )
-    else:
+    elif sum(one["datasetBytes"] for one in report["shards"]) >= SLOT_BYTES_MIN * SLOTS:
+        # With less data, a rebalance mostly counts slots, and would leave the skew.
         yield f"{text} Run kubectl redoubt rebalance."
 
 

@@ -123,9 +123,11 @@ def pending_default_user_change(spec: ClusterSpec, view: ClusterView, record: Pa
     """Return a sentence if `default` should be disabled and is not yet, or else ""."""
     if spec.auth.default_user is not DefaultUser.DISABLED:
         return ""
-    if record.accounts is InternalUserStage.ALONE and _is_stage_reached(spec, view, record):
+    if record.accounts is not InternalUserStage.ALONE:
+        return "The default user is still enabled on some members."
+    if _is_stage_reached(spec, view, record):
         return ""
-    return "The default user is still enabled on some members."
+    return "The operator cannot confirm that the default user is disabled on every member."
 
 
 def infer_stage(logins: list[Login]) -> InternalUserStage:

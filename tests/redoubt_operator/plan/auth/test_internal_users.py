@@ -87,6 +87,19 @@ def test_a_silent_member_keeps_default_on_and_nothing_keeps_it_off():
     assert {host.server.is_on for host in world.hosts.values() if host is not silent} == {True}
 
 
+def test_an_unreachable_member_is_not_said_to_have_default_enabled():
+    world = running()
+    world.edit(**DISABLED)
+    world.reconcile()
+    assert "default user is still enabled" in str(world.status)
+    world.converge()
+    world.hosts["demo-0-1"].is_silent = True
+    for _ in range(6):
+        world.reconcile()
+        world.step()
+    assert "cannot confirm that the default user is disabled" in str(world.status)
+
+
 def test_a_password_changes_for_the_own_users_as_it_does_for_default():
     world = running({"auth": {"defaultUser": "Disabled", "keepPreviousFor": 0}})
     world.passwords.write("demo-auth", "new")
