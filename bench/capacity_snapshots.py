@@ -10,14 +10,13 @@ from __future__ import annotations
 
 import argparse
 import sys
-import time
 from collections.abc import Mapping
 from contextlib import ExitStack
 from pathlib import Path
 from statistics import geometric_mean, median
 from typing import Final
 
-from bench.pod import SNAPSHOT_POLL_S, cpu_with_children_us
+from bench.pod import cpu_with_children_us
 from bench.support.ratios import ratio_cell
 from bench.support.report import (
     MEASURED_WITH,
@@ -40,30 +39,32 @@ from testbed.pods.shard import Shard, wait_until
 TITLE: Final = "Snapshots of each shape"
 RATIO_MIN: Final = 0.85
 MEAN_MIN: Final = 1.25
+# These snapshots are short. A longer wait would add the CPU time of an idle server to each result.
+POLL_S: Final = 0.025
 DIRECTIVES: Final = {"enable-debug-command": "yes", "repl-diskless-sync-delay": "0"}
 
 # For each kind of work, the megabytes per CPU second of Redoubt and of the faster peer.
 Rates = list[tuple[int, int]]
 
 
+def cpu_us(member: Member) -> float:
+    return cpu_with_children_us(member, POLL_S)
+
+
 def save_us(master: Member) -> float:
-    before_us = cpu_with_children_us(master)
+    before_us = cpu_us(master)
     master.client.must("BGSAVE")
-    return cpu_with_children_us(master) - before_us
+    return cpu_us(master) - before_us
 
 
 def sync_us(master: Member) -> float:
-    def has_synced() -> bool:
-        time.sleep(SNAPSHOT_POLL_S)
-        return shard.is_replica_linked()
-
     with Member("server-1", master.profile) as replica:
         replica.start()
         shard = Shard(master, replica)
-        before_us = sum(map(cpu_with_children_us, shard.members))
+        before_us = sum(map(cpu_us, shard.members))
         shard.attach_replica()
-        wait_until(has_synced, "the replica has synced")
-        spent_us = sum(map(cpu_with_children_us, shard.members)) - before_us
+        wait_until(shard.is_replica_linked, "the replica has synced")
+        spent_us = sum(map(cpu_us, shard.members)) - before_us
         if key_count(replica) != key_count(master):
             raise Violation(f"{master.profile.command[0]} did not copy all keys")
     return spent_us
@@ -74,9 +75,9 @@ def load_us(master: Member) -> float:
     saved = file.read_bytes()
     master.client.must("FLUSHALL", "SYNC")
     file.write_bytes(saved)
-    before_us = cpu_with_children_us(master)
+    before_us = cpu_us(master)
     master.client.must("DEBUG", "RELOAD", "NOSAVE")
-    spent_us = cpu_with_children_us(master) - before_us
+    spent_us = cpu_us(master) - before_us
     if key_count(master) != keys:
         raise Violation(f"{master.profile.command[0]} did not load all keys")
     return spent_us
@@ -89,8 +90,13 @@ def fill(masters: Mapping[str, Member], shape: Shape, size_bytes: int) -> None:
     """Add items until they take this much memory in Redis."""
     redis = masters[NEWEST_REDIS].client
     full_bytes = int(redis.info("memory")["used_memory"]) + size_bytes
-    for pipeline, _ in shape.pipelines():
-        if any(pods.is_refused(master.client.exchange(pipeline)) for master in masters.values()):
+    pipelines = shape.pipelines()
+    pipeline, _ = next(pipelines)
+    while True:
+        for master in masters.values():
+            master.client.begin(pipeline)
+        pipeline, _ = next(pipelines)  # This takes about as long as the servers do.
+        if any(pods.is_refused(master.client.finish()) for master in masters.values()):
             raise Violation("the dataset does not fit in the Pod. Lower --megabytes.")
         if int(redis.info("memory")["used_memory"]) >= full_bytes:
             return

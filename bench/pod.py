@@ -195,10 +195,10 @@ def cpu_us(*members: Member) -> float:
     return sum(process_cpu_ns(member.process.pid) for member in members) / 1000
 
 
-def cpu_with_children_us(member: Member) -> float:
+def cpu_with_children_us(member: Member, poll_s: float = SNAPSHOT_POLL_S) -> float:
     """Wait for the end of a snapshot, because only then does the time of a child count."""
     while (info := member.client.info("persistence", "cpu"))["rdb_bgsave_in_progress"] != "0":
-        time.sleep(SNAPSHOT_POLL_S)
+        time.sleep(poll_s)
     return cpu_us(member) + 1e6 * (
         float(info["used_cpu_sys_children"]) + float(info["used_cpu_user_children"])
     )
