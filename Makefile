@@ -14,7 +14,7 @@ SCRIPTS := tools/base-image tools/check-install
 SOURCES := server operator devcluster testbed campaigns bench tests tools/site tools/container $(SCRIPTS) setup.py
 FAST := not process and not differential and not cluster and not slow
 # These tests run again with the Cython modules in place of their Python twins.
-NATIVE := $(addprefix tests/redoubt/,data resp core scripting persist/test_rdb_batches.py runtime/test_records.py runtime/test_monotonic.py runtime/test_network.py runtime/test_poller.py runtime/test_readiness.py runtime/test_receiving.py runtime/test_sending.py)
+NATIVE := $(addprefix tests/redoubt/,data resp core scripting persist/test_key_batch.py persist/test_rdb_batches.py runtime/test_records.py runtime/test_monotonic.py runtime/test_network.py runtime/test_poller.py runtime/test_readiness.py runtime/test_receiving.py runtime/test_sending.py)
 .DEFAULT_GOAL := help
 # Images of Python set it for containers. Here each of many short processes would compile the same sources:
 # a server starts in 0.2 s of CPU time instead of 0.6, and the tests are imported in 5 s instead of 14.

@@ -12,6 +12,7 @@ from redoubt.data.keyspace.database import Keyspace
 from redoubt.data.keyspace.eviction import Evictor
 from redoubt.data.keyspace.slot_tables import absorb, delete_slot
 from redoubt.data.types.value import GrowableText, text_bytes
+from redoubt.persist.rdb.loader import DatasetLoader
 from redoubt.persist.rdb.reader import RdbReader, RdbSink
 from redoubt.persist.rdb.writer import RdbWriter
 from redoubt.persist.snapshot.forkless import Snapshot, drained
@@ -308,3 +309,24 @@ def test_an_empty_server_has_a_valid_snapshot():
     snapshot = begin([Keyspace(0, Random(1), False)])
     snapshot.advance(1 << 20)
     assert contents_in(snapshot.take()).databases == {}
+
+
+def test_small_slots_share_a_step_while_keys_change():
+    random, keyspace = Random(1), Keyspace(0, Random(1), True)
+    keys = [b"%d" % at for at in range(3000)] + [b"{tag}%d" % at for at in range(200)]
+    expected = {key: key * random.choices([1, 10_000], [200, 1])[0] + b"." for key in keys}
+    for key, value in expected.items():
+        keyspace.set(key, value)
+    snapshot, steps = Snapshot([keyspace], RdbWriter(), []), 0
+    while not snapshot.is_done:
+        snapshot.write_next()
+        steps += 1
+        if steps in (5, 20, 40):
+            keyspace.delete(random.choice(keys))
+            keyspace.set(random.choice(keys), b"changed")
+            keyspace.set(b"new:%d" % steps, b"new")
+    loaded = Keyspace(0, Random(1), True)
+    loader = DatasetLoader([loaded], 0)
+    RdbReader("snapshot", loader).take(b"".join(snapshot.take()))
+    assert {key: loaded.get(key) for key in loaded.all_keys()} == expected
+    assert loader.keys_loaded == snapshot.keys_written == len(keys) > 2 * steps

@@ -85,7 +85,7 @@ class KeyBatches:
 
     def write_bucket(self, cursor: SlotCursor, bucket: Bucket) -> None:
         self.keys_written += len(bucket.values)
-        self._collect(self.queue.write_bucket(cursor.database, cursor.keyspace, bucket))
+        self._collect(self.queue.write_buckets(cursor.database, cursor.keyspace, [bucket]))
 
     def write_queued(self) -> None:
         """Write one step of the queued entries."""

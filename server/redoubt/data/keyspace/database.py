@@ -255,6 +255,31 @@ class Keyspace(KeyTables):
             self.on_created(self.database, key)
         return bucket
 
+    def is_observed(self) -> bool:
+        """Return whether a snapshot or a subscriber must hear of each new key."""
+        return len(self.snapshots) > 0 or len(self.listeners) > 0 or self.on_created is not None
+
+    def table_to_load(self, key: bytes) -> Table:
+        """Return the table to which a `KeyBatch` adds `key`. `record_loaded` must follow."""
+        if self.bucket_of(key) is None:
+            self._add_table(key)
+        return self.located_table
+
+    def record_loaded(
+        self, table: Table, count: int, key_bytes: int, value_bytes: int, expiring: int
+    ) -> None:
+        """Account for the keys that a `KeyBatch` has added to a table, and grow the table."""
+        self.key_bytes += key_bytes
+        self.value_bytes += value_bytes
+        self.key_count += count
+        self.expiring_count += expiring
+        self.changes += count
+        table.content_bytes += key_bytes + value_bytes
+        table.key_count += count
+        self.table_keys_max = max(self.table_keys_max, table.key_count)
+        while table.wants_split():
+            self._split(table)
+
     def begin_change(self, key: bytes, value: Value) -> int:
         """Begin an in-place change of the value of `key`. Return the value's size for `end_change`."""
         bucket = self.bucket_of(key)

@@ -22,11 +22,13 @@ from redoubt.data.keyspace.database import ChangeReceiver, Keyspace
 from redoubt.data.keyspace.key_set import KeySet
 from redoubt.data.native.buckets.entries import expiry_of
 from redoubt.data.native.memory.gc_tracking import untracked
-from redoubt.data.storage.hash_table import Bucket, Table, index_of, value_in
+from redoubt.data.storage.hash_table import KEYS_PER_BUCKET, Bucket, Table, index_of, value_in
 from redoubt.data.types.value import Value
 
 # The maximum number of empty slots and passed buckets that one step skips.
 PASSED_AT_ONCE: Final = 1024
+# One step passes neighboring slots, up to the keys of one full bucket and this many bytes.
+SMALL_SLOTS_BYTES: Final = 32 * 1024
 _expiry_of: Final = expiry_of  # Bound once, to avoid a global lookup per call.
 
 # A key, its value, and its expiry time in absolute milliseconds or 0.
@@ -84,6 +86,41 @@ class SnapshotCursor(ChangeReceiver):
                 self._pass(table, index, False)
                 break
         return True
+
+    def pass_small_slots(self) -> list[Bucket]:
+        """Pass the next slots if they hold little. The caller must save the returned buckets immediately.
+
+        A cluster with few keys per slot would otherwise spend more time on steps than on keys.
+        """
+        buckets: list[Bucket] = []
+        # A compressed value takes longer than its size suggests.
+        if self.keyspace.compression.stats.values:
+            return buckets
+        tables = self.tables
+        key_count = size_bytes = 0
+        past = min(self._slot + PASSED_AT_ONCE, len(tables))
+        if self._bucket_index and self._slot < past:
+            current = tables[self._slot]
+            if current is None or self._bucket_index < current.bucket_count():
+                return buckets
+            self._begin_next_table()
+        while self._slot < past:
+            table = tables[self._slot]
+            if table is not None:
+                key_count += table.key_count
+                size_bytes += table.content_bytes
+                if key_count > KEYS_PER_BUCKET or size_bytes > SMALL_SLOTS_BYTES:
+                    break
+                # Only a table that has never split has no list, so no merge has passed a part of it.
+                directory = table.directory
+                if isinstance(directory, list) or self.skipped.has_any(self._slot):
+                    break
+                buckets.append(directory)
+                tables[self._slot] = None
+            self._slot += 1
+        if buckets:
+            self._is_passed.clear()
+        return buckets
 
     def before_change(self, slot: int, table: Table, bucket: Bucket, key: bytes) -> None:
         if self.tables[slot] is not table:

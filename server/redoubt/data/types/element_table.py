@@ -19,6 +19,7 @@ from redoubt.data.native.buckets.entries import (
     discard,
     expiry_of,
     put,
+    put_new,
 )
 from redoubt.data.native.buckets.prefetch import PREFETCH_MIN_TABLE_KEYS, prefetch_keys
 from redoubt.data.storage.hash_table import (
@@ -146,15 +147,27 @@ class ElementTable(Table):
             self.merge()
         return True
 
-    def expect(self, count: int) -> None:
-        """Reserve buckets incrementally for `count` more elements of a value that is being loaded."""
-        if self.key_count % RESERVED_AT_ONCE == 0:
-            self.reserve(self.key_count + count)
+    def load(self, words: list[Any], dues: list[int], count_left: int) -> bytes | None:
+        """Add a batch of the `count_left` elements that a load has yet to add. Return any duplicate name.
 
-    def prefetch(self, items: list[Any], first: int, step: int) -> None:
-        """Prefetch the buckets for the names `items[first::step]` of one batch."""
+        `put_new` explains `words` and `dues`. The table must have no views.
+        """
+        step = 2 if self.has_values else 1
+        if len(words) // step > -self.key_count % RESERVED_AT_ONCE:
+            self.reserve(self.key_count + count_left)
         if self.key_count >= PREFETCH_MIN_TABLE_KEYS:
-            prefetch_keys([self], items, first, step)
+            prefetch_keys([self], words, 0, step)
+        count = put_new(self.buckets, words, self.has_values, dues)
+        for at in range(count):
+            self.element_bytes += size_of_key(words[step * at])
+            if self.has_values:
+                self.element_bytes += size_of(words[step * at + 1])
+            if at < len(dues) and dues[at]:
+                self.element_bytes += EXPIRY_BYTES
+        self.key_count += count
+        self.make_room(0)
+        duplicate: bytes | None = words[step * count] if step * count < len(words) else None
+        return duplicate
 
     def before_change(self, name: bytes) -> None:
         """Notify the live views that an element or its TTL is about to change."""

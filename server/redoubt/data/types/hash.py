@@ -442,6 +442,14 @@ class Hash(Structure):
             if old_ms == self._next_ms or 0 < due_ms < self._next_ms:
                 self._next_ms = due_at(order, 0)
 
+    def order_loaded(self, field: bytes, due_ms: int) -> None:
+        """Record the expiry time with which `ElementTable.load` has added a field."""
+        if self.deadlines is None:
+            self.deadlines = ScoreIndex()
+        reorder(self._order(), field, 0, due_ms)
+        if not 0 < self._next_ms < due_ms:
+            self._next_ms = due_ms
+
     def times(self) -> bytes:
         """Return the expiry times of a listpack, in the format of `field_times`."""
         deadlines = self.deadlines

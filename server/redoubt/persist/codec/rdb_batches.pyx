@@ -32,21 +32,10 @@ cdef extern from *:
     uint64_t __builtin_bswap64(uint64_t value) nogil
 
 include "lzf_compression.pxi"
+include "rdb_codes.pxi"
 
 cdef enum:
-    # These mirror `constants.py` and `encoding.py`.
-    OP_IDLE = 248
-    OP_FREQUENCY = 249
-    OP_EXPIRE_MS = 252
-    TYPE_TEXT = 0
-    TYPE_SET = 2
-    TYPE_HASH = 4
-    TYPE_SET_INTSET = 11
-    TYPE_HASH_LISTPACK = 16
-    TYPE_SORTED_SET_LISTPACK = 17
-    TYPE_LIST_QUICKLIST_2 = 18
-    TYPE_HASH_TIMES = 24
-    TYPE_HASH_LISTPACK_TIMES = 25
+    # These two mirror `encoding.py`.
     COMPRESSED_BYTES_MIN = 21
     INTEGER_DIGITS_MAX = 11
     BATCH_BYTES = 32 * 1024

@@ -13,6 +13,7 @@ Source: the length and string encodings in Redis `src/rdb.c`.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Any, Final
 
 from redoubt.data.encodings.back_lengths import forms_in, has_disputed_entry, in_long_form
@@ -243,17 +244,21 @@ class RdbSource:
 
     def time_ms(self) -> int:
         """Read a 64-bit time in milliseconds."""
-        return _integer_at(self._buffer, self._skip(8))
+        return _integer_at(self._buffer, self.skip(8))
 
     def double(self) -> float:
         """Read a little-endian binary double."""
-        return _double_at(self._buffer, self._skip(8))
+        return _double_at(self._buffer, self.skip(8))
 
     def records(self, layout: bytes, count_max: int) -> list[Any]:
         """Read at least one record, and return all items in one list. `read_records` explains `layout`."""
         items: list[Any] = []
         self._at = _read_records(self._buffer, self._at, layout, min(count_max, RECORDS_MAX), items)
         return items or [self._item(letter) for letter in layout.decode()]
+
+    def offer(self, read: Callable[[bytes, int, int], bool]) -> bool:
+        """Call `read` with the buffer, the position and the position of the next pause. Consume nothing."""
+        return read(self._buffer, self._at, min(self.pause_offset - self._origin, len(self._buffer)))
 
     def _item(self, letter: str) -> object:
         if letter == "s":
@@ -394,7 +399,7 @@ class RdbSource:
         return packed_size, size
 
     def _unpacked(self, packed_size: int, size: int) -> bytes:
-        start = self._skip(packed_size)
+        start = self.skip(packed_size)
         text = _decompressed(self._buffer, start, self._at, size)
         if text is None:
             raise self.corrupt(f"a compressed string of {size} bytes", "a wrong size or corrupt data")
@@ -405,7 +410,7 @@ class RdbSource:
             self._crc = crc64(memoryview(self._buffer)[self._checksummed : self._committed], self._crc)
             self._checksummed = self._committed
 
-    def _skip(self, size: int) -> int:
+    def skip(self, size: int) -> int:
         """Consume `size` bytes, and return their position in the buffer."""
         at = self._at
         if at + size > len(self._buffer):

@@ -19,6 +19,9 @@ from redoubt.data.native.buckets.prefetch import KEYS_MAX, PREFETCH_MIN_TABLE_KE
 from redoubt.data.storage.hash_table import RESERVED_AT_ONCE
 from redoubt.data.types.hash import Hash
 from redoubt.data.types.value import Value
+from redoubt.persist.codec.constants import VALKEY_VERSION_MIN
+from redoubt.persist.codec.key_batch import KeyBatch
+from redoubt.persist.codec.source import RdbSource
 from redoubt.persist.rdb.reader import RdbSink
 from redoubt.persist.rdb.writer import LOGGED_KEY_BYTES_MAX
 from redoubt.persist.replay.markers import CATALOG_FIELD, INDEX_IMAGE_FIELD
@@ -33,6 +36,8 @@ log = logging.getLogger("redoubt")
 ROUNDED_LOGGED_MAX: Final = 100
 # More than a real server has modules. Bounds the log for a corrupt file.
 SKIPPED_LOGGED_MAX: Final = 32
+# A failed attempt to read small keys wastes time, so up to this many items pass before the next attempt.
+BACKOFF_ITEMS_MAX: Final = 64
 
 
 @mypyc_attr(acyclic=True)
@@ -82,6 +87,10 @@ class DatasetLoader(RdbSink):
         self._database = 0
         self._keys: list[bytes] = []
         self._entries: list[_Entry] = []
+        self._batch: KeyBatch | None = None
+        self._batch_database = 0
+        self._failed_attempts = 0
+        self._backoff_items = 0
 
     def field(self, name: bytes, text: bytes) -> None:
         if name == CATALOG_FIELD:
@@ -136,6 +145,43 @@ class DatasetLoader(RdbSink):
     def access_hint(self, idle_s: int, frequency: int) -> None:
         self._idle_s = idle_s
         self._frequency = frequency
+
+    def take_small_keys(self, database: int, source: RdbSource) -> bool:
+        """Let the kernel load a batch of keys."""
+        if self._backoff_items:
+            self._backoff_items -= 1
+            return False
+        keyspace = self.keyspaces[database]
+        if self._idle_s >= 0 or self._frequency >= 0 or keyspace.is_observed():
+            return False
+        if self._load_batch(self._batch_for(database, source), database, source):
+            self._failed_attempts = 0
+            return True
+        self._backoff_items = min(self._failed_attempts, BACKOFF_ITEMS_MAX)
+        self._failed_attempts += 1
+        return False
+
+    def _batch_for(self, database: int, source: RdbSource) -> KeyBatch:
+        batch = self._batch
+        if batch is None or database != self._batch_database:
+            has_ttls = source.version < VALKEY_VERSION_MIN
+            batch = KeyBatch(self.keyspaces[database], source.limits, self.drops_before_ms, has_ttls)
+            self._batch = batch
+            self._batch_database = database
+        return batch
+
+    def _load_batch(self, batch: KeyBatch, database: int, source: RdbSource) -> bool:
+        if not source.offer(batch.read):
+            return False
+        self._store_gathered()  # If a file has a key twice, the later value wins.
+        keyspace = self.keyspaces[database]
+        before = keyspace.key_count
+        source.skip(batch.store())
+        count = keyspace.key_count - before
+        if count > -before % RESERVED_AT_ONCE:
+            keyspace.reserve(self._announced[database])
+        self.keys_loaded += count
+        return count > 0
 
     def entry(self, database: int, key: bytes, value: Value, expires_ms: int) -> None:
         """Store a key. In a large database, keys are stored in batches."""

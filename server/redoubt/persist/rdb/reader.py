@@ -67,6 +67,10 @@ class RdbSink:
         """Receive a key. `expires_ms` is the absolute expiry time, or 0."""
         raise AssertionError
 
+    def take_small_keys(self, database: int, source: RdbSource) -> bool:
+        """Consume any number of whole keys directly from the source. Return whether there were any."""
+        return False
+
     def empty_key(self, key: bytes) -> None:
         """Receive a key that is skipped because its value has no elements."""
 
@@ -200,7 +204,7 @@ class RdbReader:
             self._checksum()
         elif self.version == 0:
             self._magic()
-        else:
+        elif self._expires_ms != 0 or not self._sink.take_small_keys(self._database, self._source):
             code = self._source.byte()
             reader = self._readers.get(code)
             if reader is None:

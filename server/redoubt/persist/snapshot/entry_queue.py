@@ -73,10 +73,14 @@ class EntryQueue:
     def is_empty(self) -> bool:
         return not self._waiting
 
-    def write_bucket(self, database: int, keyspace: Keyspace, bucket: Bucket) -> bytes:
-        """Pass all keys of a bucket that the walk has reached to `write`, or to a kernel."""
+    def write_buckets(self, database: int, keyspace: Keyspace, buckets: list[Bucket]) -> bytes:
+        """Like `write`, for all keys of buckets that the walk has reached. A kernel writes the small keys."""
         self.writer.select(database)
-        return self.write(database, keyspace, bucket, self.writer.small_keys(keyspace, bucket), False)
+        for bucket in buckets:
+            others = self.writer.small_keys(keyspace, bucket)
+            if others:
+                self._write_items(keyspace, bucket, others, False)
+        return self._output()
 
     def write(
         self, database: int, keyspace: Keyspace, bucket: Bucket, items: list[Item], is_early: bool
@@ -85,9 +89,13 @@ class EntryQueue:
 
         `database` is the number at the start of the snapshot. SWAPDB may have moved the keys since.
         """
+        self.writer.select(database)
+        self._write_items(keyspace, bucket, items, is_early)
+        return self._output()
+
+    def _write_items(self, keyspace: Keyspace, bucket: Bucket, items: list[Item], is_early: bool) -> None:
         writer = self.writer
         left = EARLY_WORK if is_early else BUCKET_WORK
-        writer.select(database)
         writes_usage = keyspace.tracking.has_stamps
         has_compressed = keyspace.compression.stats.values > 0
         for key, value, expires_ms in items:
@@ -105,8 +113,10 @@ class EntryQueue:
                 self._freeze(Entry(key, expires_ms, idle_s, frequency), value, work, keyspace, is_early)
         if is_early and left < EARLY_WORK - SLIGHT_WORK:
             keyspace.note_slow_change()
+
+    def _output(self) -> bytes:
         if not self._waiting:
-            return writer.take()
+            return self.writer.take()
         self._keep_written()
         return b""
 

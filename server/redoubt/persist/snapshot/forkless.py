@@ -248,8 +248,14 @@ class Snapshot:
             self._writer.end()
             self._collect(self._writer.take())
             self.give_up()
-        elif not self._cursors[-1].advance():
+        elif not self._write_small_slots(self._cursors[-1]) and not self._cursors[-1].advance():
             self._cursors.pop()
+
+    def _write_small_slots(self, cursor: DatabaseCursor) -> bool:
+        buckets = cursor.pass_small_slots()
+        if buckets:
+            self.write_buckets(cursor, buckets)
+        return len(buckets) > 0
 
     def _write_image(self, pieces: Iterator[bytes]) -> None:
         piece = next(pieces, None)
@@ -305,9 +311,11 @@ class Snapshot:
         self.keys_written += len(items)
         self._collect(self._queue.write(cursor.database, cursor.keyspace, bucket, items, is_early))
 
-    def write_bucket(self, cursor: DatabaseCursor, bucket: Bucket) -> None:
-        self.keys_written += len(bucket.values)
-        self._collect(self._queue.write_bucket(cursor.database, cursor.keyspace, bucket))
+    def write_buckets(self, cursor: DatabaseCursor, buckets: list[Bucket]) -> None:
+        """Accept all keys of buckets that the walk has reached."""
+        for bucket in buckets:
+            self.keys_written += len(bucket.values)
+        self._collect(self._queue.write_buckets(cursor.database, cursor.keyspace, buckets))
 
     def check_alarm(self) -> None:
         if self.alarm_bytes and self.extra_bytes > self.alarm_bytes and self.on_alarm is not None:
@@ -339,7 +347,7 @@ class DatabaseCursor(SnapshotCursor):
         self._snapshot.write(self, bucket, items, is_early)
 
     def take_bucket(self, bucket: Bucket) -> None:
-        self._snapshot.write_bucket(self, bucket)
+        self._snapshot.write_buckets(self, [bucket])
 
     def on_skipped(self) -> None:
         self._snapshot.check_alarm()

@@ -6,7 +6,7 @@ the loaded hash.
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Any, Final
 
 from redoubt.data.encodings.integers import INTEGER_MAX
 from redoubt.data.native.listpacks.field_times import times_of
@@ -84,13 +84,15 @@ class HashTableReader(ValueReader):
                 value.set_due(pairs[PAIR * at], dues[at])
 
     def _add_to_table(self, source: RdbSource, pairs: list[bytes], dues: list[int]) -> None:
-        value, table, limits = self._hash, self._hash.table, source.limits
+        table, compression = self._hash.table, source.limits.compression
         assert table is not None
-        table.prefetch(pairs, 0, PAIR)
-        for at in range(len(pairs) // PAIR):
-            field = pairs[PAIR * at]
-            table.expect(self._left - at)
-            if not value.put(field, pairs[PAIR * at + 1], limits.hash_fields, limits.compression):
-                raise source.corrupt("each field once", f"{field!r} twice")
-            if dues and dues[at]:
-                value.set_due(field, dues[at])
+        words: list[Any] = pairs.copy()
+        for at in range(1, len(pairs), PAIR):
+            if len(pairs[at]) >= compression.bytes_min:
+                words[at] = compression.stored(pairs[at])
+        duplicate = table.load(words, dues, self._left)
+        if duplicate is not None:
+            raise source.corrupt("each field once", f"{duplicate!r} twice")
+        for at in range(len(dues)):
+            if dues[at]:
+                self._hash.order_loaded(pairs[PAIR * at], dues[at])

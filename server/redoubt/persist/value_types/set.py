@@ -13,7 +13,6 @@ from collections.abc import Iterator
 from redoubt.command_table.type_catalog import SET_INFO
 from redoubt.data.encodings import intset, listpack
 from redoubt.data.native.listpacks import listpack_ops
-from redoubt.data.types.element_table import PRESENT
 from redoubt.data.types.set import FORM_INTEGERS, FORM_PACKED, MemberSet
 from redoubt.data.types.snapshot_views import TableView
 from redoubt.data.types.value import SnapshotView, Value
@@ -148,11 +147,9 @@ class SetReader(ValueReader):
             if table is None:
                 self._members += members
             else:
-                table.prefetch(members, 0, 1)
-                for at in range(len(members)):
-                    table.expect(self._left - at)
-                    if not table.put(members[at], PRESENT):
-                        raise source.corrupt("each member once", f"{members[at]!r} twice")
+                duplicate = table.load(members, [], self._left)
+                if duplicate is not None:
+                    raise source.corrupt("each member once", f"{duplicate!r} twice")
             self._left -= len(members)
             source.commit()
         if table is None and not self._set.fill(self._members, source.limits):

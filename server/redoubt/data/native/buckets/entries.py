@@ -313,6 +313,21 @@ def probe(values: Entries[V], key: bytes, now_ms: int, access: Access | None) ->
     return found if found is None or found is EXPIRED else True
 
 
+def put_new(buckets: list[Any], words: list[Any], has_values: bool, dues: list[int]) -> int:
+    """Add keys to the buckets of a table, up to the first key that exists. Return the number of added keys.
+
+    With `has_values`, a value follows each key. Otherwise the values are empty. `dues` has the expiry times
+    of the first keys.
+    """
+    keys = words[: len(words) - 1 : 2] if has_values else words
+    for at, key in enumerate(keys):
+        values = bucket_in(buckets, key).values
+        if key in values:
+            return at
+        put(values, key, words[2 * at + 1] if has_values else b"", dues[at] if at < len(dues) else 0, None)
+    return len(keys)
+
+
 def put(values: Entries[V], key: bytes, value: V, due_ms: int | None, access: Access | None) -> Any:
     """Store a value and describe the old value. `due_ms` is as in `set_expiry`, or None for no change."""
     old = _describe(values, key)

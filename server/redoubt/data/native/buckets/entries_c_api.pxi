@@ -83,3 +83,27 @@ cdef int list_entries(object values, const uint8_t **found) except -1:
 cdef tuple item_of(const uint8_t *entry):
     # Return the key, the value, and the expiry time or 0.
     return decode_key(entry), _decode_value(entry), _due_ms(entry)
+
+
+cdef object bucket_for(list buckets, bytes key):
+    return _bucket_in(buckets, PyObject_Hash(key))
+
+
+cdef int make_room(object values, size_t count, size_t size, object access) except -1:
+    # Grow once for `count` new entries, which have `size` bytes without their stamps.
+    cdef Entries entries = values
+    if access is not None and (<Access?>access).has_stamps():
+        size += count * STAMP_BYTES
+    if entries.count + count > entries.capacity or entries.used + size > entries.size:
+        entries.reallocate(entries.count + count, entries.live_bytes() + size)
+    return 0
+
+
+cdef bint add_new(object values, bytes key, EncodedValue *encoded, int64_t due_ms, object access) except -1:
+    # Like `put`, but return False and change nothing if the key exists.
+    cdef Entries entries = values
+    cdef Py_hash_t hashed = PyObject_Hash(key)
+    if entries.find_tagged(key, tag_in(hashed)) >= 0:
+        return False
+    _add_key(entries, key, hashed, encoded, due_ms, access)
+    return True

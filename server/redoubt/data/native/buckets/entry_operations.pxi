@@ -91,6 +91,32 @@ def probe(Entries values not None, bytes key not None, now_ms, Access access):
     return _access(values, key, now_ms, access, False)
 
 
+cdef inline int _add_key(
+    Entries values, bytes key, Py_hash_t hashed, EncodedValue *encoded, int64_t due, Access access
+) except -1:
+    cdef int64_t stamp = -1
+    if access is not None and access.has_stamps():
+        stamp = make_stamp(access.policy, 0, COUNTER_INITIAL)
+    values.add(key, encoded, due, stamp)
+    if access is not None and access.samples(hashed):
+        access.written(values.entry_at(values.count - 1), hashed, False)
+        access.miniatures.replaced(access.identity(hashed))
+    return 0
+
+
+def put_new(list buckets not None, list words not None, bint has_values, list dues not None):
+    cdef EncodedValue encoded
+    cdef Py_ssize_t at, count = len(words) >> has_values
+    for at in range(count):
+        key = words[at << has_values]
+        if not PyBytes_CheckExact(key):
+            raise TypeError
+        owner = _encode_value(words[2 * at + 1] if has_values else b"", &encoded)
+        if not add_new(bucket_for(buckets, key).values, key, &encoded, dues[at] if at < len(dues) else 0, None):
+            return at
+    return count
+
+
 def put(Entries values not None, bytes key not None, value, due_ms, Access access):
     cdef int64_t due = 0 if due_ms is None else due_ms
     cdef EncodedValue encoded
@@ -101,12 +127,7 @@ def put(Entries values not None, bytes key not None, value, due_ms, Access acces
     cdef int64_t stamp = -1
     cdef bint gains_expiry = False
     if position < 0:
-        if access is not None and access.has_stamps():
-            stamp = make_stamp(access.policy, 0, COUNTER_INITIAL)
-        values.add(key, &encoded, due, stamp)
-        if access is not None and access.samples(hashed):
-            access.written(values.entry_at(values.count - 1), hashed, False)
-            access.miniatures.replaced(access.identity(hashed))
+        _add_key(values, key, hashed, &encoded, due, access)
         return None
     entry = values.entry_at(position)
     if access is not None and not entry[0] & HAS_STAMP and access.has_stamps() and access.touches():

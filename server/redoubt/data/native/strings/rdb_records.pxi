@@ -9,11 +9,6 @@ cdef enum:
     ID_BYTES = 16
 
 
-cdef struct Input:
-    const uint8_t *at
-    size_t left
-
-
 def read_records(bytes data not None, size_t at, bytes layout not None, Py_ssize_t count_max, list items not None):
     cdef Py_ssize_t place, text_bytes = 0
     if at > <size_t>len(data):
@@ -22,7 +17,7 @@ def read_records(bytes data not None, size_t at, bytes layout not None, Py_ssize
     cdef const char *letters = PyBytes_AS_STRING(layout)
     while count_max > 0 and text_bytes < RECORD_BYTES_MAX:
         for place in range(len(layout)):
-            item = _string(&source) if letters[place] == c"s" else _number(&source, letters[place])
+            item = read_string(&source) if letters[place] == c"s" else _number(&source, letters[place])
             if item is None:
                 del items[len(items) - place :]
                 return at
@@ -41,7 +36,7 @@ cdef inline bint _skip(Input *source, size_t size) noexcept:
     return True
 
 
-cdef inline bint _length(Input *source, uint64_t *length) noexcept:
+cdef bint read_length(Input *source, uint64_t *length) noexcept:
     cdef const uint8_t *head = source.at
     cdef size_t place, size
     if not source.left or head[0] > 0x81:
@@ -60,7 +55,7 @@ cdef inline object _number(Input *source, char letter):
     cdef uint64_t word
     cdef double real
     if letter == c"l":
-        return word if _length(source, &word) else None
+        return word if read_length(source, &word) else None
     if not _skip(source, ID_BYTES if letter == c"i" else WORD_BYTES):
         return None
     if letter == c"i":
@@ -72,13 +67,13 @@ cdef inline object _number(Input *source, char letter):
     return real if real == real else None
 
 
-cdef inline bytes _string(Input *source):
+cdef bytes read_string(Input *source):
     cdef char digits[DIGITS_MAX + 1]
     cdef uint64_t stored, length
     cdef int64_t number = 0
     cdef uint8_t first = source.at[0] if source.left else 0
     if first < 0xC0:
-        if not _length(source, &length) or not _skip(source, length):
+        if not read_length(source, &length) or not _skip(source, length):
             return None
         return PyBytes_FromStringAndSize(<const char *>source.at - length, length)
     _skip(source, 1)
@@ -88,7 +83,7 @@ cdef inline bytes _string(Input *source):
             return None
         memmove(<uint8_t *>&number + WORD_BYTES - stored, source.at - stored, stored)
         return PyBytes_FromStringAndSize(digits, write_integer(number >> 8 * (WORD_BYTES - stored), digits))
-    if first > 0xC3 or not _length(source, &stored) or not _length(source, &length):
+    if first > 0xC3 or not read_length(source, &stored) or not read_length(source, &length):
         return None
     if not 0 < length < RECORD_BYTES_MAX or not _skip(source, stored):
         return None

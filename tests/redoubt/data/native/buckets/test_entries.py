@@ -368,3 +368,15 @@ def test_the_sizes_of_the_entries_are_in_the_order_of_their_keys(pairs: dict[byt
             values[key] = value
         found = {values.key_at(at): size for at, size in enumerate(form.entry_sizes(values, size_of))}
         assert found == {key: len(key) + size_of(value) for key, value in pairs.items()}
+
+
+@given(st.lists(st.binary(max_size=2) | st.just(b"x" * 300)), st.booleans(), st.lists(st.integers(0, 3)))
+def test_new_keys_are_added_up_to_the_first_duplicate(words, has_values, dues):
+    def outcome(module):
+        buckets = [SimpleNamespace(values=module.Entries()) for _ in range(3)]
+        return module.put_new(buckets, words, has_values, dues), [
+            [(key, value, module.expiry_of(bucket.values, key)) for key, value in bucket.values.items()]
+            for bucket in buckets
+        ]
+
+    assert outcome(entries) == outcome(twin_of(entries))
