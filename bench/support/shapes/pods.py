@@ -1,6 +1,6 @@
 """Starts the Pods of the capacity benchmarks, fills them with a shape, and loads RDB files into them.
 
-The Pods have the Replicated topology. Redis and Valkey then run without cluster mode, so only Redoubt has a
+The Pods have the Replicated topology. Redis and Valkey then run without cluster mode, and no server has a
 table for each slot. No replica is attached, because only Redis and Valkey count the backlog in maxmemory.
 """
 

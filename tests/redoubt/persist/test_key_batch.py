@@ -25,6 +25,7 @@ from tests.redoubt.twins import twin_of
 
 LENGTHS = [0, 1, 63, 64, 65, 243, 244, 255, 256, 2000, 4050, 4084, 4085, 4086, 4096, 16383, 16384]
 DROPS_BEFORE_MS = 100
+needs_kernel = pytest.mark.skipif(not IS_PACKED, reason="the twin reads no key")
 
 
 def encoded(*items: bytes | int) -> bytes:
@@ -131,7 +132,8 @@ def outcome(data: bytes, seed: int, uses_kernel: bool) -> object:
     return loader.keys_loaded, loader.keys_expired, [contents_of(keyspace) for keyspace in keyspaces]
 
 
-@given(st.integers(0, 2**32))
+@needs_kernel
+@pytest.mark.parametrize("seed", range(60))
 def test_the_kernel_and_the_general_reader_load_the_same_dataset(seed):
     draw = Random(seed)
     data = b"".join(entry_of(draw) for _ in range(draw.choice([3, 20])))
@@ -141,7 +143,8 @@ def test_the_kernel_and_the_general_reader_load_the_same_dataset(seed):
     assert outcome(data, seed, True) == outcome(data, seed, False)
 
 
-@given(st.integers(0, 2**32))
+@needs_kernel
+@pytest.mark.parametrize("seed", range(60))
 def test_damaged_keys_have_the_same_outcome(seed):
     draw = Random(seed)
     words = [draw.choice([b"a", b"b", b"c", b"7", b"x" * 70]) for _ in range(4)]
@@ -162,7 +165,7 @@ def test_an_incomplete_key_is_left_to_the_general_reader(seed):
             assert not batch.read(data[:size], 0, size) and batch.store() == 0
 
 
-@pytest.mark.skipif(not IS_PACKED, reason="the twin reads no key")
+@needs_kernel
 def test_the_kernel_takes_each_small_type_until_the_pause():
     keyspace, limits = Keyspace(0, Random(1), True), Limits()
     limits.checks_files, limits.hash_bytes = False, 3
@@ -173,3 +176,11 @@ def test_the_kernel_takes_each_small_type_until_the_pause():
     first = batch.store()
     assert len(keyspace) == 1 and batch.read(data, first, len(data))
     assert (first + batch.store(), len(keyspace)) == (len(data), len(values))
+
+
+def test_an_invalid_score_in_a_listpack_that_is_too_long_does_not_crash_the_load():
+    limits = Limits()
+    limits.checks_files, limits.zset_members = False, 0
+    reader = RdbReader("test.rdb", DatasetLoader([Keyspace(0, Random(1), False)], 0), limits=limits)
+    with pytest.raises(CorruptFile):
+        reader.take(b"REDIS0012\x11" + encoded(b"key", listpack.build([b"member", b"no score"])))

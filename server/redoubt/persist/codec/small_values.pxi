@@ -172,15 +172,23 @@ cdef inline void _begin(Draft *draft) noexcept:
 cdef bint _append(Draft *draft, Input *source, int step) except -1:
     # Add the next string. Unless `step` is 0, the string must differ from every `step`-th entry.
     cdef uint8_t *entry = &draft.pack[draft.size]
-    text = _string_within(source, INLINE_BYTES_MAX - draft.size)
-    if text is None:
-        return False
-    cdef size_t size = encode(PyBytes_AS_STRING(text), len(text), entry)
+    cdef size_t room = INLINE_BYTES_MAX - draft.size
+    cdef size_t length = source.at[0] if source.left else 0
+    cdef const char *start = <const char *>source.at + 1
+    if length < 0x40 and length < source.left and length <= room:  # A short, plain string needs no object.
+        source.at += 1 + length
+        source.left -= 1 + length
+    else:
+        text = _string_within(source, room)
+        if text is None:
+            return False
+        start, length = PyBytes_AS_STRING(text), len(text)
+    cdef size_t size = encode(start, length, entry)
     if step and find_entry(&draft.pack[PACK_HEADER_BYTES], entry, entry, size, step) != NULL:
         return False
     draft.size += size
     draft.count += 1
-    draft.longest = max(draft.longest, <size_t>len(text))
+    draft.longest = max(draft.longest, length)
     return draft.size < INLINE_BYTES_MAX
 
 

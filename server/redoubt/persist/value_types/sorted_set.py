@@ -130,7 +130,10 @@ class PackedSortedSetReader(ValueReader):
             raise source.corrupt("the listpack of a sorted set", f"{len(packed)} invalid bytes")
         value = SortedSet(packed)
         if value.count() > source.limits.zset_members:
-            value.unpack()
+            try:
+                value.unpack()
+            except ValueError:  # The entries were not validated.
+                raise source.corrupt("a score", "a non-numeric string") from None
         return value
 
 
