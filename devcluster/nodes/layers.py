@@ -20,6 +20,8 @@ from importlib import metadata
 from pathlib import Path
 from typing import Final
 
+import certifi
+
 from devcluster.prebuilt import REPOSITORY, locked
 from devcluster.state import cache_directory
 
@@ -27,7 +29,7 @@ STANDARD_LIBRARY: Final = f"/usr/local/lib/python{sysconfig.get_python_version()
 PACKAGES: Final = f"{STANDARD_LIBRARY}/site-packages"
 LIBRARIES: Final = "/usr/local/lib"
 PYTHON: Final = "/usr/local/bin/python3"
-TOOLS: Final = ("sh", "sleep", "cat", "ls", "rm", "mv", "env", "true")
+TOOLS: Final = ("sh", "sleep", "cat", "ls", "rm", "mv", "env", "true", "sed")
 # The second line has the generated Kubernetes client, which tools/container/assemble also removes.
 UNUSED: Final = re.compile(
     r"/(tests?|idlelib|ensurepip|config-3[^/]*)$|\.opt-\d\.pyc$"
@@ -88,6 +90,7 @@ def _add_base(archive: tarfile.TarFile, installed: list[metadata.Distribution]) 
     standard = [one for one in Path(sysconfig.get_path("stdlib")).iterdir() if one.name != "site-packages"]
     trees = {f"{STANDARD_LIBRARY}/{one.name}": one for one in standard if one.exists()}
     trees |= {f"{PACKAGES}/{name}": path for name, path in _top_level(installed).items()}
+    trees["/etc/ssl/certs/ca-certificates.crt"] = Path(certifi.where())  # No S3 client starts without CAs.
     modules = [one for tree in trees.values() for one in (tree, *tree.rglob("*.so")) if one.suffix == ".so"]
     for name, path in (programs | trees | _shared_libraries([*programs.values(), *modules])).items():
         archive.add(path, name, filter=lambda entry: None if UNUSED.search(entry.name) else entry)

@@ -18,6 +18,8 @@ from tests.e2e.console_access import console_page
 pytestmark = pytest.mark.cluster
 TIMEOUT_MS = 120_000
 KEYS = 3_000
+# A switchover that spreads the masters would undo the failover that the tests look at.
+SHARED_SPEC = {"shards": 3, "placement": {"spread": {"masters": "Off"}}}
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,7 +50,8 @@ def url(shared: Deployment) -> Iterator[str]:
 def broken(browser: Browser, shared: Deployment, url: str) -> Broken:
     expect.set_options(timeout=TIMEOUT_MS)
     Dataset(KEYS, 100, "console").write(shared.cluster_client())
-    killed, heir = (f"{shared.name}-0-{serial}" for serial in (0, 1))
+    killed = shared.master_of(0)["metadata"]["name"]  # The member that started first.
+    [heir] = {pod["metadata"]["name"] for pod in shared.pods_of(0)} - {killed}
     page = browser.new_page(viewport={"width": 1300, "height": 900})
     page.set_default_timeout(TIMEOUT_MS)
     page.goto(url)
@@ -110,9 +113,10 @@ def test_the_event_list_shows_a_failover_with_its_time(broken: Broken) -> None:
 def test_the_latency_panel_shows_slow_commands_and_indexes(broken: Broken, shared: Deployment) -> None:
     broken.page.get_by_text("Latency, slow log and memory").click()
     row = broken.page.get_by_role("region", name="Latency and memory").get_by_role("row")
+    master = shared.master_of(1)["metadata"]["name"]
     # The page shows the slowest commands since its last poll, so the writes must continue.
     with shared.cluster_writer():
-        expect(row.filter(has_text=f"{broken.name}-1-0")).to_contain_text(re.compile(r"SET [\d.]+ (µs|ms)"))
+        expect(row.filter(has_text=master)).to_contain_text(re.compile(r"SET [\d.]+ (µs|ms)"))
     # A default client would repeat FT.CREATE after 5 s, while busy shards still load the search libraries.
     with shared.client(shared.master_of(1)["status"]["podIP"]) as client:
         client.execute_command("FT.CREATE", "products", "PREFIX", 1, "product:", "SCHEMA", "name", "TEXT")
