@@ -202,3 +202,4 @@ def test_an_action_needs_the_rbac_permissions_of_its_user(broken: Broken, shared
         page.get_by_label("Token").fill(kubectl("create", "token", person).strip())
         page.get_by_role("button", name="Continue").click()
         expect(told).to_contain_text(answer)
+    kubectl("delete", "serviceaccount/looker", "serviceaccount/keeper", "role/keeper", "rolebinding/keeper")
