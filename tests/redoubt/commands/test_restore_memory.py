@@ -35,7 +35,7 @@ def bloom_payload(size_bytes, is_random):
 @pytest.mark.process
 @pytest.mark.slow
 def test_a_filter_that_fits_beside_its_payload_is_restored(pod):
-    pod.must("SETRANGE", "other", 100_000_000, "x")
+    pod.must("SETRANGE", "other", 120_000_000, "x")
     pod.must("RESTORE", "k", 0, bloom_payload(30_000_000, is_random=True))
     assert pod.must("MEMORY", "USAGE", "k") > 30_000_000
 
