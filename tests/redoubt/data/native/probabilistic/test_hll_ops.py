@@ -11,7 +11,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from redoubt.data.algorithms import hyperloglog as hll
+from redoubt.data.keyspace.database import Keyspace
 from redoubt.data.native.probabilistic import hll_ops
+from redoubt.data.types.value import GrowableText
 from tests.redoubt.twins import needs_kernels, twin_of
 
 HEADER = hll.EMPTY[: hll.HEADER_BYTES]
@@ -115,3 +117,14 @@ def test_each_variant_of_the_kernel_writes_the_same_bytes_as_the_twin(
     }[form]
     hll_ops.limit_vectors(width_bits)
     assert observe(hll_ops, start, limit, seed) == observe(twin_of(hll_ops), start, limit, seed)
+
+
+@needs_kernels
+@given(st.lists(st.lists(st.binary(max_size=4), max_size=20), max_size=10))
+def test_an_inline_text_gets_the_same_bytes_as_in_the_twin(calls):
+    db, model = Keyspace(0, Random(1), False), bytearray(hll.EMPTY)
+    db.set(b"key", GrowableText(model))
+    for words in calls:
+        raised, _ = hll_ops.add_inline(db.bucket_of(b"key").values, b"key", words, 0, 3000)
+        assert raised == twin_of(hll_ops).add(model, words, 0, 3000)
+        assert db.get(b"key").content() == model
