@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from redoubt.data.knn import codecs
+from redoubt.hooks.memory import REFUSED
 from redoubt.resp.replies import OK, ErrorReply
 from tests.redoubt.harness import Client, Harness
 from tests.redoubt.replication.limited import MIB, limit_memory
@@ -138,3 +140,19 @@ def test_a_replica_without_room_to_copy_a_shared_string_keeps_its_data() -> None
     network.run(10)
     assert "OOM" in replica.node.state.replication.out_of_sync
     assert replica.node.state.keyspaces[0].get(b"k") == bytes(12 * MIB)
+
+
+def test_an_allocation_that_numpy_reports_as_a_system_error_is_a_refusal(monkeypatch):
+    def refuse(*_):
+        harness.node.state.memory.guard_state = REFUSED
+        raise SystemError("<built-in function where> returned NULL without setting an exception")
+
+    harness = Harness("--memory-limit", "256mb")
+    client = harness.connect()
+    for number in range(20):
+        assert client.ask("VADD", "v", "VALUES", 2, 1, number - 10, number, "BIN") == 1
+    payload = client.ask("DUMP", "v")
+    with monkeypatch.context() as patch:
+        patch.setattr(codecs.np, "where", refuse)
+        assert names_the_limit(client.ask("DUMP", "v"))
+    assert client.ask("DUMP", "v") == payload
