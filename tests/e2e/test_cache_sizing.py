@@ -76,6 +76,14 @@ class Application:
         self.run_until(lambda: self.info.get("uptime_in_seconds", 0) > until_s, "another window has passed")
 
 
+def wait_for_estimate(deployment, commands):
+    """The plugin prints the status, which follows the servers only after the operator's next scrape."""
+    line = re.compile(r"Cache: +The hit ratio is \d+%\. It would be \d+% with 256Mi")
+    deployment.wait_until(
+        lambda: line.search(run_as_printed(deployment, commands)), TIMEOUT_S, "the status has the estimate"
+    )
+
+
 def check_console(deployment: Deployment, application: Application) -> None:
     with console_page(deployment) as url, sync_playwright() as playwright:
         page = playwright.chromium.launch(
@@ -120,9 +128,11 @@ def test_a_cache_follows_its_target(deployment: Deployment) -> None:
         lambda: application.info.get("hit_ratio_at_200_percent", 0) > 0.9, "the cache is warm"
     )
     with ThreadPoolExecutor(1) as pool:  # Without traffic, the short window would lose its estimate.
-        commands = pool.submit(run_as_printed, deployment, estimate + causes + report + prefixes + recommend)
+        shown = pool.submit(wait_for_estimate, deployment, estimate)
+        application.run_until(shown.done, "the plugin shows the estimate")
+        shown.result()
+        commands = pool.submit(run_as_printed, deployment, causes + report + prefixes + recommend)
         application.run_until(commands.done, "the commands have run")
-    assert re.search(r"Cache: +The hit ratio is \d+%\. It would be \d+% with 256Mi", commands.result())
     assert re.search(r"keys use \S+ on 1 of 1 shards", commands.result())
     assert re.search(r"misses_evicted:[1-9]", commands.result())
     application.run_until(
