@@ -15,6 +15,7 @@ import pytest
 
 from bench import (
     applications,
+    cache_pauses,
     chart,
     commands,
     large_shard,
@@ -45,7 +46,7 @@ from campaigns.__main__ import CAMPAIGNS
 from testbed.processes import server_command
 
 PAGE = chart.PAGE
-IN_A_POD = [pod.SECTION, applications.TITLES[POD_TLS], large_shard.SECTION]
+IN_A_POD = [pod.SECTION, applications.TITLES[POD_TLS], cache_pauses.SECTION, large_shard.SECTION]
 WRITTEN_WHOLE = [
     *IN_A_POD,
     server.TITLES["keys"],
@@ -163,7 +164,8 @@ def test_published_results_replace_the_old_results_and_nothing_else(page: Path) 
 
 def test_the_page_and_the_chart_lead_with_the_pod() -> None:
     headings = re.findall(r"^##+ (.*)", PAGE.read_text(), re.M)
-    assert headings[:6] == ["Method", "In a Pod", *IN_A_POD, "Standalone servers"]
+    leading = ["Method", "In a Pod", *IN_A_POD, "Standalone servers"]
+    assert headings[: len(leading)] == leading
     assert all(panel.title.startswith("In a Pod") for panel in chart.panels(PAGE.read_text())[:2])
 
 
