@@ -148,6 +148,9 @@ class RedisFunctions:
             raise CommandError(
                 b"ERR Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE."
             )
+        if flags & REPLICATE_AOF and self.engine.state.config.appendonly == "yes":
+            # The AOF stores the replication stream, so a logged write also reaches the replicas.
+            flags = REPLICATE_ALL
         run.replication_flags = flags
 
     def replicate_commands(self, *args: Any) -> Any:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import gc
 import hashlib
+from contextlib import closing
 from typing import Any
 
 import pytest
@@ -12,6 +13,7 @@ from redoubt.command_table.gates import GATE_DISK, GATE_MIN_REPLICAS, GATE_REPLI
 from redoubt.resp.replies import ErrorReply, SimpleString, encode_command
 from redoubt.scripting.results import NESTING_MAX
 from redoubt.scripting.scripts import EVICTABLE_SCRIPTS_MAX
+from testbed.processes import server_process
 from tests.redoubt.cluster.test_routing import HALF, node
 from tests.redoubt.commands.recorded import Recorded
 from tests.redoubt.harness import Harness
@@ -51,6 +53,21 @@ def test_replication_can_be_switched_off_and_on() -> None:
     assert propagated(recorded, "EVAL", script, 0) == ["set b 1"]
     assert recorded.client.ask("MGET", "a", "b", "c") == [b"1", b"1", b"1"]
     assert recorded.propagates("SET a 2") == ["SET a 2"]
+
+
+@pytest.mark.process
+def test_writes_that_a_script_sends_only_to_the_aof_survive_a_restart() -> None:
+    script = (
+        "redis.set_repl(redis.REPL_AOF) redis.call('set', 'logged', 1) "
+        "redis.set_repl(redis.REPL_NONE) redis.call('set', 'temporary', 1)"
+    )
+    with server_process("--appendonly", "yes") as server:
+        with closing(server.connect()) as client:
+            assert client.ask("EVAL", script, 0) is None
+        server.terminate()
+        server.start()
+        with closing(server.connect()) as client:
+            assert client.ask("KEYS", "*") == [b"logged"]
 
 
 def test_script_writes_are_propagated_with_their_database() -> None:
