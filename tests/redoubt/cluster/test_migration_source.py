@@ -6,12 +6,14 @@ import sys
 
 import pytest
 
+from redoubt.cluster.migration.outcome import GRANT_MS_MAX
 from redoubt.cluster.migration.source import PAUSES_MAX
 from redoubt.cluster.migration.stream import EntryReader, read_commands
 from redoubt.cluster.slots import mask_of_ranges
 from redoubt.data.types.value import Value
 from redoubt.resp.replies import ErrorReply, SimpleString, encode_command
 from tests.redoubt.cluster.movers import (
+    COPY,
     ME,
     OTHER,
     THIRD,
@@ -436,6 +438,22 @@ def test_a_target_that_knows_nothing_gives_the_slots_back() -> None:
     assert move.client.ask("GET", move.keys[0]) == b"v" * 100
     assert move.row()["state"] == b"failed"
     assert b"redoubt-slot-grants" not in move.stage.files["nodes.conf"]
+
+
+@pytest.mark.parametrize("remaining", [None, OTHER, COPY, THIRD], ids=["none", "target", "replica", "master"])
+def test_only_the_last_master_reclaims_the_slots_without_an_answer(remaining: str | None) -> None:
+    move = Move(keys=5)
+    move.grant()
+    move.stage.end(move.target)
+    for node_id in sorted({OTHER, COPY, THIRD} - {remaining}):
+        assert move.client.ask("CLUSTER", "FORGET", node_id) == OK
+    move.stage.talk(GRANT_MS_MAX // 2)
+    assert move.row()["state"] == b"failover-granted", "a frozen target may still obey the grant"
+    move.stage.talk(GRANT_MS_MAX)
+    topology, is_last = move.stage.cluster.topology, remaining is None
+    assert move.row()["state"] == (b"failed" if is_last else b"failover-granted")
+    if is_last:
+        assert topology.owners[FIRST] is topology.myself and move.client.ask("DBSIZE") == 5
 
 
 def test_slots_are_not_taken_back_while_a_successor_may_have_been_elected() -> None:

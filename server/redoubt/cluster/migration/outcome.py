@@ -6,7 +6,8 @@ After the grant, the source or its successor neither serves nor claims the slots
   keys are then swept.
 - The target can no longer take the slots, because its shard's master does not know the migration. A queried
   target first aborts an ungranted import, and reads no grant from a closed connection. The source then
-  reclaims the slots under a new config epoch, which voids the grant everywhere.
+  reclaims the slots under a new config epoch, which voids the grant everywhere. It does the same after all
+  other shards have been forgotten.
 
 Until then, clients receive CLUSTERDOWN, and the source queries the target's client port every 300 ms.
 """
@@ -83,7 +84,11 @@ class Outcome(QueryListener):
             if not opened.is_refusing and now_ms - opened.since_ms >= WAIT_MS_MAX:
                 opened.is_refusing = True
                 self.context.routing.hold(grant.mask, HELD_REFUSED)
-            if not self.coordinator.is_linked(grant.name) and now_ms - opened.asked_ms >= ASK_EVERY_MS:
+            if self.coordinator.is_linked(grant.name) or now_ms - opened.asked_ms < ASK_EVERY_MS:
+                continue
+            if now_ms - opened.since_ms >= GRANT_MS_MAX and self._is_only_possible_owner(grant, now_ms):
+                self._reserve_epoch(grant, opened, now_ms)
+            else:
                 self._ask(grant, opened, now_ms)
 
     def next_tick_ms(self) -> int:
@@ -136,6 +141,16 @@ class Outcome(QueryListener):
         shard = [node for node in masters if node is target or node.shard_id == target.shard_id != ""]
         alive = [node for node in shard if not node.is_failed]
         return alive or shard
+
+    def _is_only_possible_owner(self, grant: SlotGrant, now_ms: int) -> bool:
+        """Return whether CLUSTER FORGET has removed the target, and left only this shard.
+
+        An unknown target is not enough, because the source's successor may not have met the target yet.
+        """
+        myself = self.topology.myself
+        return self.topology.is_forgotten(grant.target_id, now_ms) and all(
+            node is myself or node.master is myself for node in self.topology.sorted_nodes()
+        )
 
     def _ask(self, grant: SlotGrant, opened: OpenGrant, now_ms: int) -> None:
         opened.asked_ms = now_ms
