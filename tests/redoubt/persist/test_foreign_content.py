@@ -6,7 +6,7 @@ import struct
 
 import pytest
 
-from redoubt.persist.codec.constants import CorruptFile, module_id_of
+from redoubt.persist.codec.constants import CorruptFile, UnsupportedValue, module_id_of
 from redoubt.persist.rdb import payload
 from redoubt.resp.replies import OK, ErrorReply
 from tests.redoubt.harness import Harness
@@ -75,6 +75,8 @@ def test_unknown_content_is_refused_by_name(magic: bytes, body: bytes, found: st
         with pytest.raises(CorruptFile) as refusal:
             read(sealed(body, magic), step)
         assert found in str(refusal.value)
+        is_intact = "template" in found or "needs its module" in found
+        assert isinstance(refusal.value, UnsupportedValue) == is_intact
 
 
 def test_restore_skips_optional_key_metadata() -> None:

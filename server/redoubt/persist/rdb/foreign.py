@@ -64,7 +64,7 @@ def skip_key_metadata(source: RdbSource) -> list[str]:
         names.append("".join([_CLASS_ALPHABET[(spec >> shift) & 63] for shift in (26, 20, 14, 8)]))
         if not spec & _CLASS_IS_OPTIONAL:
             found = f"key metadata of the class {names[-1]!r}, which needs its module"
-            raise source.corrupt("optional key metadata", found)
+            raise source.unsupported("optional key metadata", found)
         skip_module_fields(source)
     return names
 
@@ -86,15 +86,18 @@ def skip_module_fields(source: RdbSource) -> None:
 
 def unsupported(source: RdbSource, code: int, has_key: bool) -> CorruptFile:
     """Build the error for an unknown type or opcode. With `has_key`, a key follows a type byte."""
-    found = f"the byte {code}"
+    expected = "an opcode or a value of a known type"
     if _is_recent_redis(source.version) and code in _TYPE_NAMES:
         key = f", key {source.text()!r}" if has_key else ""
         found = f"{_TYPE_NAMES[code]}, which Redoubt does not support (type {code}{key})"
-    elif _is_recent_redis(source.version) and code in _OPCODE_NAMES:
+        return source.unsupported(expected, found)
+    if _is_recent_redis(source.version) and code in _OPCODE_NAMES:
         found = f"{_OPCODE_NAMES[code]}, which Redoubt does not support (opcode {code})"
-    elif source.version >= VERSION_KEY_METADATA:
+        return source.unsupported(expected, found)
+    found = f"the byte {code}"
+    if source.version >= VERSION_KEY_METADATA:
         found += f" in RDB version {source.version}"
-    return source.corrupt("an opcode or a value of a known type", found)
+    return source.corrupt(expected, found)
 
 
 def _is_recent_redis(version: int) -> bool:
