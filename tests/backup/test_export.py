@@ -94,3 +94,7 @@ def test_a_format_that_lacks_a_value_gives_no_file(
 ) -> None:
     code, data, error = export(name, "--rdb-format", rdb_format)
     assert (code, data) == (1, b"") and cause in error
+
+
+def test_json_adds_nothing_to_the_file(export: Export) -> None:
+    assert export("plain", "--json") == export("plain")

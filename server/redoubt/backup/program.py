@@ -61,7 +61,8 @@ def run(words: list[str], environment: Mapping[str, str]) -> int:
         report_error(args, error)
         return EXIT_TEMPORARY if error.reason in TEMPORARY_REASONS else 1
     report(args, {"reason": "", **outcome})
-    if text or args.json:
+    has_printed_file = VERBS[args.verb] is _open
+    if (text or args.json) and not has_printed_file:
         print(json.dumps(outcome) if args.json else text)
     return 0
 
@@ -292,6 +293,7 @@ def _identity(args: argparse.Namespace) -> Any:
 
 
 def _store(args: argparse.Namespace, environment: Mapping[str, str]) -> Store:
+    credentials = partial(read_credentials, args.credentials_dir, environment)
     return Store(
         StoreOptions(
             args.store,
@@ -299,10 +301,11 @@ def _store(args: argparse.Namespace, environment: Mapping[str, str]) -> Store:
             args.region,
             args.virtual_hosted,
             args.store_ca,
-            read_credentials(args.credentials_dir, environment),
+            credentials(),
             args.store_timeout,
             args.workload_identity,
-        )
+        ),
+        credentials if args.credentials_dir and args.verb == "archive" else None,
     )
 
 

@@ -33,6 +33,8 @@ RETRY_S_MAX: Final = 5.0
 BASE_RETRY_S_MAX: Final = 900.0
 """A base backup is expensive, and there is no hurry while the current timeline is healthy."""
 PRUNE_S_MAX: Final = 3600.0
+PRUNE_FULL_S: Final = 60.0
+"""While the store is full, retention runs this often, because an expired timeline frees space."""
 STATUS_RANGES_MAX: Final = 20
 
 
@@ -59,6 +61,7 @@ class Archiver:
         self._retry_at_s = 0.0
         self._may_resume = True
         self._prune_now = threading.Event()
+        self._prune_full_at_s = 0.0
 
     def run(self) -> tuple[str, int]:
         """Archive until `stopped` is set. Return the last timeline and its end. Raises TransferError."""
@@ -117,6 +120,11 @@ class Archiver:
             self._warn("commands", current.warning())
             self._log_line(f"Timeline {current.name} of {self._settings.source} {current.how}")
             self._prune_now.set()
+        elif current.refusal is not None:
+            # A base backup would compete for space, and a change of timelines would discard the spool.
+            if current.refusal is Reason.STORE_FULL and time.monotonic() >= self._prune_full_at_s:
+                self._prune_full_at_s = time.monotonic() + PRUNE_FULL_S
+                self._prune_now.set()
         elif successor is None:
             if self._is_base_due(current):
                 self._successor = TimelineWriter(self._store, self._settings, self._last_seen, self._log_line)

@@ -85,6 +85,12 @@ class TimelineWriter:
     def is_over(self) -> bool:
         return not self._thread.is_alive()
 
+    @property
+    def refusal(self) -> Reason | None:
+        """StoreFull or StoreForbidden while the writer waits for that reason, and otherwise None."""
+        problem = self._store_problem
+        return None if problem is None or problem.reason in TEMPORARY_REASONS else problem.reason
+
     def request_end(self) -> None:
         """Interrupt an unfinished base backup, or take the last samples. Do not wait for the writer."""
         self._shards.finish()
@@ -297,20 +303,30 @@ class TimelineWriter:
         self._retried(lambda: self._store.put(f"{self.name}/{file}", data))
 
     def _retried(self, request: Callable[[], Result]) -> Result:
-        """Make a store request, retrying temporary failures until the writer stops."""
+        """Make a store request, retrying failures that can pass until the writer stops."""
+        failing_since_s = 0.0
         while True:
             try:
                 result = request()
             except TransferError as error:
-                if error.reason not in TEMPORARY_REASONS or self._stopping.is_set():
+                is_new = self._store_problem is None or self._store_problem.reason is not error.reason
+                if is_new:
+                    failing_since_s = time.monotonic()
+                if self._stopping.is_set() or not self._may_wait(error, time.monotonic() - failing_since_s):
                     raise
-                if self._store_problem is None:
+                if is_new:
                     self._log_line(f"Timeline {self.name} is waiting for the store: {error}")
                 self._store_problem = error
                 self._stopping.wait(RETRY_S)
             else:
                 self._store_problem = None
                 return result
+
+    def _may_wait(self, error: TransferError, waited_s: float) -> bool:
+        """Only a timeline that has worked waits out a refusal, so that wrong settings fail at the start."""
+        if error.reason is Reason.STORE_FORBIDDEN:
+            return self.has_advanced and waited_s < self._store.denied_wait_s
+        return error.reason in TEMPORARY_REASONS or (error.reason is Reason.STORE_FULL and self.has_advanced)
 
 
 def _broken_stream(shard: Shard) -> TransferError:
