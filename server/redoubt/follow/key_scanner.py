@@ -8,7 +8,8 @@ Some changes send no notification. `INFO commandstats` reveals them:
 - FLUSHDB, FLUSHALL and SWAPDB start another full scan, which also deletes keys that the source lacks.
 - XREADGROUP, XACK and the claim commands cause all streams to be copied again.
 
-A lost subscription also starts another full scan. Every method raises TransferError.
+A lost subscription also starts another full scan. A restart or a failover of the master ends the scanner,
+because the new process may lack the data (`ownership.py`). Every method raises TransferError.
 """
 
 from __future__ import annotations
@@ -20,9 +21,11 @@ from typing import Final
 from redoubt.follow.calls import KeyRef
 from redoubt.follow.changes import Changes
 from redoubt.follow.notifications import Listener, ListenerLost
+from redoubt.follow.ownership import check_same_master
 from redoubt.follow.reader import KEYS_AT_ONCE, Reader
 from redoubt.follow.target_shards import FollowTarget, require_database
 from redoubt.persist.rdb.payload import BadPayload, UntrustedPayload, restore
+from redoubt.toolkit.nodes import Node
 from redoubt.toolkit.transfer.errors import Reason, TransferError
 from redoubt.toolkit.transfer.follower_keys import CONTROL, is_own
 from redoubt.toolkit.transfer.source import SourceShard
@@ -49,7 +52,7 @@ class KeyScanner:
         self, source_shard: SourceShard, target: FollowTarget, changes: Changes, count: Callable[[int], None]
     ) -> None:
         self.source_shard = source_shard
-        self.reader = Reader(source_shard.find)
+        self.reader = Reader(self._connect)
         self._target = target
         self._changes = changes
         self._count = count
@@ -134,6 +137,12 @@ class KeyScanner:
         self._listener.end()
         self.reader.close()
 
+    def _connect(self) -> Node:
+        """Check the master on the connection that will read, so that no restart can come in between."""
+        node = self.source_shard.find()
+        check_same_master(Reader(lambda: node), self._target)
+        return node
+
     def _listen(self) -> None:
         try:
             self.add(self._listener.receive())
@@ -158,6 +167,7 @@ class KeyScanner:
         return before != self._calls[names]
 
     def _full_scan(self) -> Iterator[bool]:
+        check_same_master(self.reader, self._target)  # A connection to a proxy can outlive the master.
         for database in filter(self._target.includes_database, self.reader.databases()):
             for keys in self.reader.scan(database):
                 self._copy(database, [key for key in keys if not is_own(database, key)])

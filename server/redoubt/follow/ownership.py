@@ -2,7 +2,7 @@
 
 Progress keys vouch only for the source that wrote them, and only for the keys that came from that source.
 `follower.py` calls these checks unless the user passed `--replace`. They change no data, and raise
-TransferError.
+TransferError. `key_scanner.py` reads only from the source processes that passed the checks.
 """
 
 from __future__ import annotations
@@ -36,6 +36,7 @@ class _ShardState(NamedTuple):
     replids: set[str]
     keys: int
     run_id: str
+    is_loading: bool
 
 
 def origin_of(sources: SourceTopology, source_shards: list[SourceShard], target: FollowTarget) -> Origin:
@@ -112,9 +113,22 @@ def foreign_keys(target: FollowTarget) -> str:
 
 
 def has_restarted(source_shards: list[SourceShard], target: FollowTarget) -> bool:
-    """Return whether a source shard has a replication stream that the target has not followed."""
-    followed = target.followed_replids()
-    return any(followed.isdisjoint(_state_of(one, target).replids) for one in source_shards)
+    """Return whether a source shard has a master that the target's data did not come from."""
+    return any(_is_unknown(_state_of(one, target), target) for one in source_shards)
+
+
+def check_same_master(source: Reader, target: FollowTarget) -> None:
+    """End the attempt if this master is not in its origin. The next attempt checks for a data loss."""
+    origin = target.shards[0].origin
+    assert origin is not None
+    if run_id := source.info("server").get("run_id"):
+        is_same = run_id in origin.run_ids
+    else:  # A managed service may hide either ID.
+        is_same = _replids_of(source).issubset(origin.replids)
+    if not is_same:
+        source.close()
+        text = "a master of the source has restarted or failed over: checking its data before the next scan"
+        raise TransferError(Reason.SOURCE_UNAVAILABLE, text)
 
 
 def source_data_loss(
@@ -125,11 +139,12 @@ def source_data_loss(
     The target stores the result for that source process, whose applications may soon refill the same keys.
     Counting a shard's keys on the target can take long. `on_batch` may raise an exception to end the count.
     """
-    followed = target.followed_replids()
     states = [_state_of(one, target) for one in source_shards]
-    unknown = [state for state in states if followed.isdisjoint(state.replids)]
-    if not followed or not unknown:
+    unknown = [state for state in states if _is_unknown(state, target)]
+    if not unknown:
         return ""
+    if any(state.is_loading for state in unknown):  # INFO counts only the keys that are loaded so far.
+        raise TransferError(Reason.SOURCE_UNAVAILABLE, "a master of the source is still loading its data")
     for shard, state in product(target.shards, unknown):
         if text := shard.source_losses.get(state.run_id):
             return text
@@ -139,6 +154,18 @@ def source_data_loss(
     return text
 
 
+def _is_unknown(state: _ShardState, target: FollowTarget) -> bool:
+    """Return whether a master is neither the one that the target has copied nor its promoted replica."""
+    if state.replids & target.followed_replids():
+        return False
+    if target.has_positions():
+        return True
+    if not state.run_id:
+        return bool(state.replids)  # Without any ID, a restart looks like a flush.
+    # A scan does not notice when a running master changes its replication ID, as for its first replica.
+    return all(state.run_id not in origin.run_ids for origin in target.origins())
+
+
 def _find_loss(
     states: list[_ShardState], unknown: list[_ShardState], target: FollowTarget, on_batch: Callable[[], None]
 ) -> tuple[str, list[_ShardState]]:
@@ -146,7 +173,8 @@ def _find_loss(
     source_keys, copied = sum(state.keys for state in states), sum(one.key_count() for one in target.shards)
     if source_keys < copied * SURVIVING_SHARE_MIN:
         return _loss_text("the source", f"it had {source_keys} keys, and the target has {copied}"), unknown
-    if target.followed_replids() <= {replid for state in states for replid in state.replids}:
+    followed = target.followed_replids()
+    if followed and followed <= {replid for state in states for replid in state.replids}:
         return "", []  # Every followed shard still exists, so resharding has added the unknown shards.
     by_slot = [0] * SLOTS
     for _, keys in _key_batches(target, target.includes_database) if len(states) > 1 else ():
@@ -201,12 +229,18 @@ def _loss_text(subject: str, evidence: str) -> str:
 
 def _state_of(source_shard: SourceShard, target: FollowTarget) -> _ShardState:
     with closing(Reader(source_shard.find)) as source:
-        fields = source.info("replication")
+        is_loading = source.info("persistence").get("loading") == "1"
+        replids = _replids_of(source)
         run_id = source.info("server").get("run_id", "")
         keys = sum(keys for db, (keys, _) in source.databases().items() if target.includes_database(db))
+    return _ShardState(source_shard, replids, keys, run_id, is_loading)
+
+
+def _replids_of(source: Reader) -> set[str]:
+    fields = source.info("replication")
     # A server that has had only one replication ID reports zeros as the second ID.
     replids = {fields.get(name, "") for name in ("master_replid", "master_replid2")}
-    return _ShardState(source_shard, {replid for replid in replids if replid.strip("0")}, keys, run_id)
+    return {replid for replid in replids if replid.strip("0")}
 
 
 def _has_keys(target: FollowTarget, includes_database: Callable[[int], bool]) -> bool:

@@ -147,7 +147,10 @@ class TargetShard(targets.Master):
 
     def followed_replids(self) -> set[str]:
         """Return the replication IDs of the source that the shard's data came from."""
-        return {position.replid for position in self.positions.values()} | (self.earlier_replids or set())
+        replids = {position.replid for position in self.positions.values()} | (self.earlier_replids or set())
+        if replids or self.stored_origin is None:
+            return replids
+        return set(self.stored_origin.replids)  # A copy by SCAN has no positions.
 
     def is_released(self) -> bool:
         """Return whether the master has the directive `import-mode` and has it off. Raises ClusterError."""
@@ -376,6 +379,10 @@ class FollowTarget(targets.TransferTarget):
     def followed_replids(self) -> set[str]:
         """Return the source's replication IDs in the loaded progress keys."""
         return {replid for shard in self.shards for replid in shard.followed_replids()}
+
+    def has_positions(self) -> bool:
+        """Return whether a loaded progress key has a position in a replication stream."""
+        return any(shard.positions for shard in self.shards)
 
     def shard(self, key: bytes) -> TargetShard:
         """Return the shard that owns a key."""

@@ -1,0 +1,115 @@
+"""Without PSYNC too, the target keeps its data if the source restarts empty, and only then."""
+
+from __future__ import annotations
+
+import signal
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+import pytest
+
+from testbed.follow import Follow, everything, following, set_keys
+from testbed.preloaded import server_process
+from testbed.process_cluster import AT_ONCE, address, ask, save
+from testbed.processes import ServerProcess, redis_process, until
+
+pytestmark = pytest.mark.process
+
+CAPPED = (*AT_ONCE, "--maxmemory", "64mb")
+NO_PSYNC = (
+    *(*CAPPED, "--enable-debug-command", "yes", "--masteruser", "replica", "--masterauth", "any"),
+    *("--user", "default", "on", "nopass", "~*", "&*", "+@all", "-psync", "-sync"),
+    *("--user", "replica", "on", "nopass", "+@all"),
+)
+SLOW_LOAD = ("--key-load-delay", "100000", "--loading-process-events-interval-bytes", "1024")
+KEYS = 30
+
+
+@contextmanager
+def frozen(follow: Follow) -> Iterator[None]:
+    """Hide an outage, so that the first reconnection succeeds."""
+    follow.process.send_signal(signal.SIGSTOP)
+    try:
+        yield
+    finally:
+        follow.process.send_signal(signal.SIGCONT)
+
+
+def reports_loss(follow: Follow) -> bool:
+    return "without its data" in follow.status().get("trouble", "")
+
+
+def expect_refusal(follow: Follow) -> None:
+    follow.wait_for(lambda: reports_loss(follow) or not ask(follow.target, "EXISTS", "k1"), "a verdict")
+    assert len(everything([follow.target])) == KEYS
+
+
+def expect_copy(follow: Follow, source: ServerProcess) -> None:
+    ask(source, "INCR", "round")
+    wanted = everything([source])
+    follow.wait_for(lambda: reports_loss(follow) or everything([follow.target]) == wanted, "a verdict")
+    assert not reports_loss(follow)
+    assert follow.wait_until_close()["way"] == "passes"
+
+
+@pytest.mark.parametrize("tool", ["running", "stopped", "older release"])
+def test_a_source_that_restarts_empty_leaves_the_copy(tool: str) -> None:
+    with redis_process(*NO_PSYNC) as source, server_process(*CAPPED) as target:
+        set_keys(source, KEYS)
+        before = everything([source])
+        with following(address(source), target) as follow:
+            follow.wait_until_following()
+            if tool == "running":
+                with frozen(follow):
+                    source.kill()
+                    source.start()
+                expect_refusal(follow)
+                set_keys(source, KEYS, size=2)  # The applications write the same keys again.
+        if tool != "running":
+            source.kill()
+            source.start()
+        if tool == "older release":
+            assert ask(target, "HDEL", "redoubt:follow:{0}", "origin", "keys-max", "current-at") == 3
+        with following(address(source), target) as follow:
+            expect_refusal(follow)
+            follow.cut_over("--source-lost")
+        assert everything([target]) == before
+
+
+def test_a_slow_restart_with_data_and_an_unseen_flush_are_copied() -> None:
+    with (
+        redis_process(*NO_PSYNC, *SLOW_LOAD, "--rdbcompression", "no") as source,
+        server_process(*CAPPED) as target,
+    ):
+        set_keys(source, KEYS, size=1_024)
+        with following(address(source), target) as follow:
+            follow.wait_until_following()
+            save(source)
+            source.kill()
+            source.start()
+            expect_copy(follow, source)
+        ask(source, "DEBUG", "CHANGE-REPL-ID")  # as when the first replica connects
+        ask(source, "FLUSHALL")
+        with following(address(source), target) as follow:
+            expect_copy(follow, source)
+
+
+@pytest.mark.parametrize("is_late", [False, True], ids=["at once", "after an empty restart"])
+def test_a_failover_is_followed(is_late: bool) -> None:
+    with (
+        redis_process(*NO_PSYNC) as source,
+        redis_process(*NO_PSYNC, "--replicaof", "127.0.0.1", str(source.port)) as replica,
+        server_process(*CAPPED) as target,
+    ):
+        set_keys(source, KEYS)
+        until(lambda: ask(replica, "DBSIZE") == KEYS)
+        with following(address(source), target) as follow:
+            follow.wait_until_following()
+            ask(replica, "REPLICAOF", "NO", "ONE")
+            if is_late:
+                source.kill()
+                source.start()
+                expect_refusal(follow)
+            ask(source, "REPLICAOF", "127.0.0.1", replica.port)
+            follow.wait_until_following()
+            expect_copy(follow, replica)
