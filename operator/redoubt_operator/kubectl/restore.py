@@ -150,6 +150,9 @@ async def follow_restore(
         if (status.get("restore") or {}).get("phase") == Phase.FAILED:
             return Outcome(f"{name}: {status['restore']['reason']}: {status['restore']['message']}", False)
         message = str(status.get("message", ""))
+        # The wait continues, because the restore can succeed despite some blockers, and after any is fixed.
+        if (stalled := held.get("Stalled", {})).get("status") == "True":
+            message = f"Stalled, action required: {stalled['message']}"
         if message and message != last_message:
             on_progress(f"{name}: {message}")
             last_message = message

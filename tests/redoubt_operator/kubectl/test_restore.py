@@ -232,6 +232,20 @@ def test_a_spec_that_the_operator_rejects_ends_the_wait(
     assert ended.status == 1 and ended.errors.endswith("again: spec.shards: too many")
 
 
+def test_a_stalled_restore_asks_for_action(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    api = api_with(**OLD)
+
+    async def stall() -> None:
+        if (new := api.objects.get(f"{API}/redoubtclusters/again")) is not None:
+            kind, message = ("Ready", "Done.") if new.get("status") else ("Stalled", "A name is missing.")
+            new["status"] = {"conditions": [{"type": kind, "status": "True", "message": message}]}
+
+    api.gate = stall
+    ended = command(api, tmp_path, capsys, "restore", "cache", "again")
+    assert ended.status == 0
+    assert "again: Stalled, action required: A name is missing." in ended.output + ended.errors
+
+
 def test_ranges_and_gaps_are_listed_in_order(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     ended = command(api_with_ranges(**LEGACY), tmp_path, capsys, "backups", "cache")
     assert [" ".join(line.split()) for line in ended.output.splitlines()[1:]] == [
