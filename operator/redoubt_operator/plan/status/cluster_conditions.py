@@ -3,6 +3,7 @@
 Ready, Reconciling and Stalled follow kstatus (sigs.k8s.io/cli-utils). Each other condition covers one aspect.
 """
 
+import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Final
@@ -49,6 +50,7 @@ from redoubt_operator.plan.status.search_status import search_ready
 from redoubt_operator.resource.spec import ClusterSpec
 
 DIFFERENCES_MAX: Final = 10  # In ConfigApplied. A longer list would hide the first entries.
+LOSS_TIME: Final = re.compile(r"(\d{4}-\d\d-\d\dT[\d:]{8}Z): ")
 LOSSES_LENGTH_MAX: Final = 4000  # Of the earlier losses in DataLost. The Events have each loss.
 ENDPOINTS_LATE: Final = "EndpointsNotReady"
 CONVERGING: Final = frozenset({"ClusterDownSeen", "MembersMeeting", "PodsNotReady", ENDPOINTS_LATE})
@@ -305,7 +307,9 @@ def _data_lost(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: float)
             )
             return DataLost.LOST_AT_THIS_SITE(sentences(*messages, *losses, elsewhere))
         return DataLost.NO_COPY_LEFT(sentences(*messages, *losses))
-    if was_lost and not _is_acknowledged(view, str(before.get("lastTransitionTime"))):
+    # A further loss does not change `lastTransitionTime`, so only the message has its time.
+    times = [str(before.get("lastTransitionTime")), *LOSS_TIME.findall(str(before.get("message")))]
+    if was_lost and not all(_is_acknowledged(view, one) for one in times):
         return DataLost.relay("True", str(before.get("reason")), str(before.get("message")))
     return DataLost.NO_LOSS("No data loss has been detected.")
 

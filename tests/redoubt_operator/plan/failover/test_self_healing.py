@@ -25,6 +25,7 @@ from redoubt_operator.model.observation import (
     Role,
     Unknown,
 )
+from redoubt_operator.model.timestamps import rfc3339
 from redoubt_operator.plan.core.view_builder import build_view
 from redoubt_operator.plan.failover.promotion import has_quorum
 from redoubt_operator.plan.planner import plan
@@ -259,6 +260,21 @@ def test_an_acknowledgement_clears_data_lost():
     world.annotate(**{"acknowledge-data-loss": "2099-01-01T00:00:00Z"})
     world.converge()
     assert world.condition("DataLost") == "False"
+
+
+def test_an_acknowledgement_does_not_clear_a_later_loss():
+    world, times = running(elects=False), []
+    for shard in (0, 1):
+        for name in (f"demo-{shard}-0", f"demo-{shard}-1"):
+            world.kill(name)
+        world.step()
+        world.converge()
+        times.append(rfc3339(world.now_s))
+        world.now_s += 60
+    for time, is_lost in zip(times, ("True", "False"), strict=True):
+        world.annotate(**{"acknowledge-data-loss": time})
+        world.converge()
+        assert world.condition("DataLost") == is_lost
 
 
 def test_deleting_all_pods_without_volumes_recreates_the_cluster_with_data_lost():
