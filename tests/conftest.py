@@ -67,8 +67,8 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:
-    path = item.nodeid.partition("::")[0].removeprefix("tests/")
-    for name in derived_markers(path, {mark.name for mark in item.iter_markers()}):
+    path, test, *_ = item.nodeid.removeprefix("tests/").partition("[")[0].split("::")
+    for name in derived_markers(path, test, {mark.name for mark in item.iter_markers()}):
         item.add_marker(name)
 
 

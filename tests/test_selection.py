@@ -45,10 +45,25 @@ def test_every_kind_of_test_runs_and_only_unit_tests_run_twice(tmp_path: Path) -
     kinds = [set(one) for count in range(5) for one in combinations(selection.NOT_UNIT, count)]
     for path in selection.TESTS.rglob("test_*.py"):
         for kind in kinds:
-            derived = selection.derived_markers(str(path.relative_to(selection.TESTS)), kind)
+            derived = selection.derived_markers(str(path.relative_to(selection.TESTS)), "test_any", kind)
             markers = defaultdict(bool, dict.fromkeys([*kind, *derived], True))
             runs = sum(eval(step, {}, markers) for step in steps)
             assert runs == (2 if derived == ["server", "interpreted"] else 1), (path, kind)
+
+
+@pytest.mark.parametrize(
+    ("source", "expected"),
+    [
+        ("def test_a(): reply_skip()", set()),
+        ("from sizes import PACKED\ndef test_a(): PACKED", {"test_a"}),
+        ("@pytest.mark.skipif(x)\ndef test_a(): pass", {"test_a"}),
+        ("pytestmark = pytest.mark.skipif(x)", {selection.ALL_TESTS}),
+        ("def helper(patch): patch.setattr(x)", {selection.ALL_TESTS}),
+        ("from unittest.mock import patch", {selection.ALL_TESTS}),
+    ],
+)
+def test_a_test_depends_on_the_build_through_its_own_or_shared_code(source: str, expected: set[str]) -> None:
+    assert selection.dependent_tests(f"{source}\ndef test_other(): pass") == expected
 
 
 @pytest.mark.parametrize("keep_going", ["", "1"])
