@@ -35,6 +35,8 @@ _UNSUPPORTED: Final = (
     "a known command",
     "a command that",
     "a value of a known type",
+    "[^,]*, found [^,]*, which Redoubt does not support",
+    "optional key metadata",
     "a value that this installation can load",
     "data without modules",
     "[^,]*encoding version",

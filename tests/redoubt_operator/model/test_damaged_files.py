@@ -11,6 +11,7 @@ from redoubt.persist.replay.errors import FILES_DAMAGED
 from redoubt_operator.model.container_failures import has_damaged_files
 from redoubt_operator.model.observation import Container, Termination
 from testbed.processes import server_process
+from tests.redoubt.persist.test_rdb import read, sealed
 
 pytestmark = pytest.mark.process
 
@@ -57,9 +58,16 @@ def test_no_unsupported_value_is_reported_as_damage():
         if isinstance(node, ast.Call) and ast.unparse(node.func).endswith("source.unsupported")
     ]
     texts = [str(one.value) for one in arguments if isinstance(one, ast.Constant)]
-    assert len(arguments) - len(texts) == 1, "add examples of each computed text below"
+    assert len(arguments) - len(texts) == 3, "add examples of each computed text here or to the next test"
     texts += ["ReJSON-RL data up to encoding version 3", "ReJSON-RL data from encoding version 2 on"]
     assert [text for text in texts if is_damage(UnsupportedValue("dump.rdb", 9, text, "another"))] == []
+
+
+@pytest.mark.parametrize(("body", "is_damaged"), [(b"\x1d\x01k", False), (b"\xf2", False), (b"\x63", True)])
+def test_hash_templates_are_not_reported_as_damage(body, is_damaged):
+    with pytest.raises(CorruptFile) as refusal:
+        read(sealed(body, b"REDIS0015"), 0)
+    assert is_damage(refusal.value) == is_damaged
 
 
 def test_damage_with_similar_words_is_still_reported():
