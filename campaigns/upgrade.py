@@ -118,14 +118,10 @@ class UpgradeScenario:
 
     def _upgrade_servers(self) -> None:
         before = self._pods()
-        self._spec["image"] = "redoubt-server:0.1.0"
-        # The kill must hit a shard that still has all its members, and takes seconds on a busy node.
-        # Shards therefore take turns until the last shard's master is dead.
-        self._deployment.apply(**self._spec, update={"shardsAtOnce": 1})
+        self._apply(image="redoubt-server:0.1.0")
         self._deployment.wait_until(lambda: self._pods() - before, STEP_LIMIT_S, "the first pod is replaced")
-        if self._random is None:
+        if self._random is None:  # Kill in another shard, which still has all its members.
             self._kill_master(SHARDS[1] - 1)
-        self._apply()
         self._kill_random_master()
         self._settle()
         if before & self._pods():

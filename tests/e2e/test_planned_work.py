@@ -78,15 +78,14 @@ def test_lesson_19_a_bad_image_halts_after_one_pod_and_reverts_cleanly(serving: 
     with clients(serving, "bad") as working:
         change(serving, image="redoubt-server:missing-1")
         serving.wait_until(lambda: serving.blockers("PodCannotStart"), TIMEOUT_S, "a blocker says why")
-        serving.wait_until(lambda: before - pod_uids(serving), TIMEOUT_S, "the replaced Pod has terminated")
         wait_for_reconciles(serving)
         assert len(pod_uids(serving) - before) == 1, "the rolling update halts at the first Pod"
-        assert len(before - pod_uids(serving)) == 1
+        assert before < pod_uids(serving)
         serving.apply(**spec)
         serving.wait_shards(SHARDS)
     assert working.failures() == []
     assert revisions(serving) == {good}
-    assert len(before - pod_uids(serving)) == 1, "the other Pods were never replaced"
+    assert before <= pod_uids(serving), "no member was replaced"
     serving.wait_synced()
 
 

@@ -96,7 +96,7 @@ def test_a_full_quota_replaces_each_member_once(platform):
 def test_a_rejected_pod_template_costs_no_member_without_surge(deployment):
     settle(deployment, REPLICATED)
     members = pod_uids(deployment)
-    deployment.apply(**REPLICATED, podTemplate={"priorityClassName": "missing"})
+    deployment.apply(**REPLICATED, update={"surge": False}, podTemplate={"priorityClassName": "missing"})
     wait_for_problem(deployment, "spec.podTemplate.priorityClassName")
     settle(deployment, REPLICATED)
     assert pod_uids(deployment) == members

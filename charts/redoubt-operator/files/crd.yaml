@@ -1032,7 +1032,8 @@ spec:
                   surge:
                     type: boolean
                     description: Adds a member to a shard before a rolling update removes one, if there
-                      is room. Defaults to `false`.
+                      is room. Defaults to `true` with one replica and no `storage`, except with `expose`
+                      in the `Cluster` topology.
                   maxConcurrentShards:
                     type: integer
                     format: int32
@@ -4486,7 +4487,8 @@ spec:
                   surge:
                     type: boolean
                     description: Adds a member to a shard before a rolling update removes one, if there
-                      is room. Defaults to `false`.
+                      is room. Defaults to `true` with one replica and no `storage`, except with `expose`
+                      in the `Cluster` topology.
                   maxConcurrentShards:
                     type: integer
                     format: int32

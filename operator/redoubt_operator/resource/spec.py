@@ -269,9 +269,12 @@ class PodTemplate(PodExtensions):
 class Update:
     """Settings for rolling updates and resharding."""
 
-    surge: bool = field(
-        default=False,
-        metadata=about("Adds a member to a shard before a rolling update removes one, if there is room."),
+    surge: bool | None = field(
+        default=None,
+        metadata=about(
+            "Adds a member to a shard before a rolling update removes one, if there is room. Defaults to "
+            "`true` with one replica and no `storage`, except with `expose` in the `Cluster` topology."
+        ),
     )
     shards_at_once: int = field(
         default=4,
@@ -511,6 +514,19 @@ class ClusterSpec:
     @property
     def members_per_shard(self) -> int:
         return 1 + self.replicas_per_shard
+
+    @property
+    def uses_surge(self) -> bool:
+        """Return whether a rolling update adds a member before it removes one.
+
+        By default it does if the master's memory would otherwise hold the only copy. A surge changes the
+        members' external addresses, which firewalls may list, so a cluster that has them must opt in.
+        """
+        if self.update.surge is not None:
+            return self.update.surge
+        if self.expose is not None and self.topology is Topology.CLUSTER:
+            return False
+        return self.replicas_per_shard == 1 and self.storage is None
 
     @property
     def persistence_mode(self) -> PersistenceMode:

@@ -50,7 +50,8 @@ def test_every_risk_can_occur_and_is_documented(check):
         "storage": {"size": "1Gi", "reclaim": "Delete"},
         "auth": {"enabled": False},
     }
-    assert risks(check({})) | risks(check(careless)) == {one.name for one in RISKS}
+    assert risks(check({"update": {"surge": False}})) | risks(check(careless)) == {one.name for one in RISKS}
+    assert "surge" not in risks(check({}))
     page = (ROOT / "docs/reference/kubectl.md").read_text()
     assert all(f"`{one.name}`" in page and "spec." in one.remedy for one in RISKS)
 

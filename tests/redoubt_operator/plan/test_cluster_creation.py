@@ -230,7 +230,7 @@ def test_an_invalid_spec_stalls_with_every_fault_named():
 
 
 def test_a_stuck_pod_of_an_outdated_revision_is_replaced():
-    world = running()
+    world = running({"update": {"surge": False}})
     world.edit(image="redoubt-server:next")
     world.reconcile()
     world.step()

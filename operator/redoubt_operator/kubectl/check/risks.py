@@ -60,7 +60,7 @@ RISKS: Final = (
     ),
     Risk(
         "surge",
-        lambda spec: spec.replicas_per_shard == 1 and not spec.update.surge,
+        lambda spec: spec.replicas_per_shard == 1 and not spec.uses_surge,
         "A master has no replica during a rolling update.",
         "Set spec.update.surge to true.",
     ),

@@ -367,6 +367,7 @@ class Surge:
     """The additional members of a rolling update with `spec.update.surge`."""
 
     shards: frozenset[int] = frozenset()  # The shards that should have an additional member now.
+    queued: frozenset[int] = frozenset()  # The shards that wait for other Pods to start first.
     respreading: frozenset[int] = frozenset()  # The shards that also replace their last outdated member.
     pending_uids: frozenset[str] = frozenset()  # The additional Pods for which no node has room.
     shortage: str = ""  # Why an additional member cannot start.

@@ -249,7 +249,7 @@ def _surplus(spec: ClusterSpec, view: ClusterView, shard: Shard, wanted: int) ->
 
     def rank(server: Server) -> tuple[bool, int, int, int]:
         rest = [one for one in shard.staying if one is not server]
-        zones, nodes = spread_of(view, rest) if spec.update.surge else (0, 0)
+        zones, nodes = spread_of(view, rest) if spec.uses_surge else (0, 0)
         return not must_be_replaced(view, server), -zones, -nodes, -server.serial
 
     others = [one for one in shard.staying if one is not shard.master]

@@ -173,6 +173,8 @@ def lacks_external_address(spec: ClusterSpec, view: ClusterView, shard: Shard) -
     """Return whether external clients could reach a shard's master, but not each possible successor."""
     if spec.expose is None or spec.topology is Topology.REPLICATED:
         return False
+    if spec.expose.type is ExposeType.HOST_PORT:
+        return False  # A Pod has its host port from the start or never, so a wait could not end.
     lacking = [one for one in shard.staying if _address_of(spec.expose, one, view) is None]
     return bool(lacking) and shard.master not in lacking
 

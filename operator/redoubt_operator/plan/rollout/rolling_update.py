@@ -72,11 +72,13 @@ def replace_outdated_pods(spec: ClusterSpec, view: ClusterView, draft: Draft, no
         if is_reported:
             draft.block(_roll_halted(server, reason))
         return
-    starting = _nodes_with_starts(spec, view, now_s)
+    starting = nodes_with_starts(spec, view, now_s)
     if not _is_canary_ready(view, now_s) and any(not is_outdated(view, one) for one in view.servers):
         draft.requeue(SOON_S)
     for shard in _shards_to_update(spec, view, outdated, now_s):
-        if not draft.is_busy(shard.index) and not view.is_moving(shard.index):
+        if not (
+            draft.is_busy(shard.index) or view.is_moving(shard.index) or shard.index in view.surge.queued
+        ):
             _update_shard(spec, view, shard, draft, now_s, starting)
 
 
@@ -100,7 +102,7 @@ def replacement_of(spec: ClusterSpec, view: ClusterView, server: Server) -> Mani
     return pods.pod(spec, meta, server.shard, server.serial, claim, mounts_record=is_record_ours(view.seen))
 
 
-def _nodes_with_starts(spec: ClusterSpec, view: ClusterView, now_s: float) -> set[str]:
+def nodes_with_starts(spec: ClusterSpec, view: ClusterView, now_s: float) -> set[str]:
     """Return the nodes on which a replacement is in progress and has not caught up yet."""
     nodes = set()
     for shard in view.shards:
@@ -323,7 +325,7 @@ def _canary_shard(spec: ClusterSpec, outdated: list[Shard]) -> list[Shard]:
     surging = [
         shard
         for shard in outdated
-        if spec.update.surge
+        if spec.uses_surge
         and shard.master is not None
         and (shard.unmounted or len(shard.staying) > spec.members_per_shard)
     ]

@@ -13,14 +13,14 @@ from typing import Any
 
 from redoubt_operator.plan.core.view import ClusterView, Shard
 from redoubt_operator.plan.members.member_count import is_outdated, spread_of
-from redoubt_operator.plan.rollout.rolling_update import outdated_shards, shards_in_update
+from redoubt_operator.plan.rollout.rolling_update import nodes_with_starts, outdated_shards, shards_in_update
 from redoubt_operator.plan.rollout.surge_capacity import recorded_surge
 from redoubt_operator.resource.spec import ClusterSpec
 
 
 def with_surge(spec: ClusterSpec, view: ClusterView, now_s: float) -> ClusterView:
     """Return the view with the shards that should have an additional member."""
-    if not spec.update.surge or view.surge.is_skipped:
+    if not spec.uses_surge or view.surge.is_skipped:
         return view
     begun = [one for one in outdated_shards(view) if len(one.staying) > spec.members_per_shard]
     # A degraded shard is repaired first, and the update removes none of its healthy members meanwhile.
@@ -30,12 +30,15 @@ def with_surge(spec: ClusterSpec, view: ClusterView, now_s: float) -> ClusterVie
         if len(one.healthy_replicas) >= spec.replicas_per_shard
     ]
     respreading = [one for one in view.shards if _must_respread(spec, view, one)]
-    shards = (one for one in (*begun, *due, *respreading) if one.master is not None and not one.is_empty)
+    shards = [one for one in (*begun, *due, *respreading) if one.master is not None and not one.is_empty]
+    waiting = [one.index for one in shards if _is_untouched(spec, view, one)]
     surge = replace(
         view.surge,
-        shards=frozenset(one.index for one in shards),
+        shards=frozenset(one.index for one in shards).difference(waiting),
         respreading=frozenset(one.index for one in respreading),
     )
+    starts = _idle_nodes(spec, replace(view, surge=surge), now_s)
+    surge = replace(surge, shards=surge.shards.union(waiting[:starts]), queued=frozenset(waiting[starts:]))
     return replace(view, surge=surge)
 
 
@@ -51,6 +54,29 @@ def describe_surge(view: ClusterView) -> dict[str, Any]:
     }
     given = {name: value for name, value in fields.items() if value}
     return {"revision": view.revision, **given} if given else {}
+
+
+def _is_untouched(spec: ClusterSpec, view: ClusterView, shard: Shard) -> bool:
+    """Return whether a shard has no updated or additional member yet, and no volume for one."""
+    is_regular = len(shard.staying) <= spec.members_per_shard and not shard.unmounted
+    return is_regular and all(is_outdated(view, one) for one in shard.staying)
+
+
+def _idle_nodes(spec: ClusterSpec, view: ClusterView, now_s: float) -> int:
+    """Return how many of the members' nodes have no Pod that is starting or about to be replaced.
+
+    Simultaneous starts delay the masters on a node. The scheduler chooses the node of an additional member,
+    so the operator can limit only the number of starts.
+    """
+    busy = nodes_with_starts(spec, view, now_s)
+    for shard in view.shards:
+        if shard.index not in view.surge.shards:
+            continue
+        if len(shard.staying) <= spec.members_per_shard:
+            busy.add("")  # A replacement is due, and has no node yet.
+        elif len(shard.healthy_replicas) == spec.members_per_shard:
+            busy.update(one.pod.node for one in shard.healthy_replicas if is_outdated(view, one))
+    return max(0, len({one.pod.node for one in view.servers if one.pod.node}) - len(busy))
 
 
 def _must_respread(spec: ClusterSpec, view: ClusterView, shard: Shard) -> bool:

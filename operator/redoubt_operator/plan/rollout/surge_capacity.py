@@ -41,10 +41,10 @@ def recorded_surge(view: ClusterView) -> Mapping[str, Any]:
 def with_surge_capacity(spec: ClusterSpec, view: ClusterView, now_s: float) -> ClusterView:
     """Return the view with the shortage, and without the quota errors that only this module handles."""
     before = recorded_surge(view)
-    if not (spec.update.surge or before):
+    if not (spec.uses_surge or before):
         return view
     updating = {one.index for one in outdated_shards(view)}.union(before.get("respreading", ()))
-    if before.get("skipped") or not spec.update.surge:
+    if before.get("skipped") or not spec.uses_surge:
         # A later unschedulable Pod is a regular member, which must halt the update.
         left = frozenset(one.pod.uid for one in view.servers if not one.pod.node)
         left &= frozenset(before.get("pendingPods", ()))

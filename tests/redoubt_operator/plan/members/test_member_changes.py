@@ -131,7 +131,7 @@ def test_a_rolling_update_replaces_the_replica_before_the_switchover():
 
 
 def test_the_first_pod_of_a_revision_goes_alone():
-    world = running()
+    world = running({"update": {"surge": False}})
     world.edit(image="redoubt-server:next")
     assert [one.pod for one in kinds(world.reconcile(), DeletePod)] == ["demo-0-1"]
     world.step()
@@ -139,7 +139,7 @@ def test_the_first_pod_of_a_revision_goes_alone():
 
 
 def test_a_pod_that_cannot_start_halts_the_update_until_it_is_reverted():
-    world = running()
+    world = running({"update": {"surge": False}})
     world.edit(image="redoubt-server:typo")
     world.reconcile()
     world.step()

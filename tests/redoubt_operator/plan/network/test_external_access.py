@@ -215,8 +215,9 @@ def test_each_member_has_a_port_of_its_own_node() -> None:
     assert world.status["externalAddress"] == told(world)["demo-0-0"]
 
 
-def test_only_host_ports_need_a_rolling_update() -> None:
-    world = running({"shards": 2})
+@pytest.mark.parametrize("surge", [False, True])
+def test_only_host_ports_need_a_rolling_update(surge: bool) -> None:
+    world = running({"shards": 2, "update": {"surge": surge}})
     pods = {host.pod.uid for host in world.hosts.values()}
     world.edit(**PORTS)
     world.converge()

@@ -97,7 +97,8 @@ def test_a_new_cluster_is_ready_only_with_its_addresses() -> None:
 
 @pytest.mark.parametrize("storage", [{}, VOLUMES], ids=["memory", "volumes"])
 @pytest.mark.parametrize(
-    ("shape", "count"), [({}, 6), ({"update": {"surge": True}}, 9), ({"replicasPerShard": 0}, 6)]
+    ("shape", "count"),
+    [({"update": {"surge": False}}, 6), ({"update": {"surge": True}}, 9), ({"replicasPerShard": 0}, 6)],
 )
 def test_rolling_updates_reuse_the_addresses(storage: Any, shape: Any, count: int) -> None:
     world = running(STABLE | storage | shape)

@@ -24,15 +24,24 @@ from tests.redoubt_operator.world import running
 
 BAD = "redoubt-server:typo"
 GOOD = "redoubt-server:0.1.0"
+BOTH_ORDERS = pytest.mark.parametrize("surge", [False, True], ids=["remove-first", "add-first"])
+
+
+def advance_until(world, kind):
+    """Reconcile until the next plan has an action of this kind."""
+    for _ in range(30):
+        if kinds(look(world), kind):
+            return
+        rounds(world, 1)
+    raise AssertionError(f"no {kind.__name__} was planned")
 
 
 def begin(world):
     """The roll to BAD has begun: its first pod runs."""
     world.edit(image=BAD)
-    world.reconcile()
-    world.step()
-    world.reconcile()
-    world.step()
+    while all(host.pod.revision != pods.revision(world.spec) for host in world.hosts.values()):
+        world.reconcile()
+        world.step()
     [new] = [host for host in world.hosts.values() if host.pod.revision == pods.revision(world.spec)]
     return new
 
@@ -95,23 +104,26 @@ def test_lesson_3_a_full_sync_delays_a_rolling_update():
     assert [one.pod for one in kinds(look(world), DeletePod)] in ([], ["demo-0-2"])
 
 
-def test_a_master_is_handed_over_only_to_a_replica_that_all_masters_have_met():
+@BOTH_ORDERS
+def test_a_master_is_handed_over_only_to_a_replica_that_all_masters_have_met(surge):
     """Strangers get no votes: one in sync 80 ms after its start waited 412 ms for them, with writes held."""
-    world = running()
+    world = running({"update": {"surge": surge}})
     world.edit(image="redoubt-server:next")
-    while not kinds(look(world), Handover):
-        rounds(world, 1)
+    advance_until(world, Handover)
     [step] = kinds(look(world), Handover)
     lines = world.master((step.shard + 1) % 3).server.lines
     line = lines.pop(step.to_node_id)
-    assert kinds(look(world), Handover) == []
+    others = [one.to_node_id for one in kinds(look(world), Handover)]
+    assert step.to_node_id not in others and len(others) == surge
     lines[step.to_node_id] = line
     assert kinds(look(world), Handover) == [step]
 
 
-def test_planned_removals_go_through_the_shards_budget():
-    world = running()
+@BOTH_ORDERS
+def test_planned_removals_go_through_the_shards_budget(surge):
+    world = running({"update": {"surge": surge}})
     world.edit(image="redoubt-server:next")
+    advance_until(world, DeletePod)
     [removal] = kinds(look(world), DeletePod)
     assert removal.uses_eviction
     world.evict_within_budget("demo-0-1")
@@ -119,9 +131,11 @@ def test_planned_removals_go_through_the_shards_budget():
 
 
 @pytest.mark.parametrize(("waited_s", "told"), [(14, []), (15, ["BudgetRefuses"])])
-def test_a_blocking_pdb_is_reported_after_fifteen_seconds(waited_s, told):
-    world = running({"shards": 1})
+@BOTH_ORDERS
+def test_a_blocking_pdb_is_reported_after_fifteen_seconds(surge, waited_s, told):
+    world = running({"shards": 1, "update": {"surge": surge}})
     world.edit(image="redoubt-server:next")
+    advance_until(world, DeletePod)
     seen = world.observe()
     since = rfc3339(world.now_s - waited_s)
     refuses = {"type": "DisruptionAllowed", "status": "False", "lastTransitionTime": since}
@@ -129,12 +143,14 @@ def test_a_blocking_pdb_is_reported_after_fifteen_seconds(waited_s, told):
     budgets = tuple({**one, "status": status} for one in seen.budgets)
     wanted = plan(world.spec, replace(seen, budgets=budgets), world.now_s)
     assert kinds(wanted, DeletePod) == []
-    assert [one["reason"] for one in wanted.status["blockers"]] == told
+    assert [one["reason"] for one in (wanted.status or world.status)["blockers"]] == told
 
 
-def test_an_eviction_that_was_cut_off_before_the_deletion_is_finished():
-    world = running()
+@BOTH_ORDERS
+def test_an_eviction_that_was_cut_off_before_the_deletion_is_finished(surge):
+    world = running({"update": {"surge": surge}})
     world.edit(image="redoubt-server:next")
+    advance_until(world, DeletePod)
     world.cut_evictions.add("demo-0-1")  # the operator died in the middle of its request
     [removal] = kinds(look(world), DeletePod)
     assert (removal.pod, removal.uses_eviction) == ("demo-0-1", False)
@@ -204,14 +220,16 @@ def most_starting(world):
     return most
 
 
-def test_on_one_node_members_start_one_after_the_other():
+@BOTH_ORDERS
+def test_on_one_node_members_start_one_after_the_other(surge):
     """Three containers that started together held up the masters beside them for 0.2 s."""
-    assert most_starting(running(nodes=1)) == 1
-    assert most_starting(running(nodes=3)) > 1
+    assert most_starting(running({"update": {"surge": surge}}, nodes=1)) == 1
+    assert most_starting(running({"update": {"surge": surge}}, nodes=3)) > 1
 
 
-def test_a_start_that_takes_long_holds_the_others_on_its_node_for_a_while_only():
-    world = running(nodes=1)
+@BOTH_ORDERS
+def test_a_start_that_takes_long_holds_the_others_on_its_node_for_a_while_only(surge):
+    world = running({"update": {"surge": surge}}, nodes=1)
     world.edit(image="redoubt-server:next")
     wanted = pods.revision(world.spec)
     slow = None
@@ -250,8 +268,11 @@ CRASHING = Container(ContainerState.WAITING, "CrashLoopBackOff", "", None, 3, Te
         (CRASHING, "exit code 1"),
     ],
 )
-def test_lesson_19_a_bad_pod_halts_the_roll_after_one_and_the_revert_replaces_it_alone(container, said):
-    world = running()
+@BOTH_ORDERS
+def test_lesson_19_a_bad_pod_halts_the_roll_after_one_and_the_revert_replaces_it_alone(
+    surge, container, said
+):
+    world = running({"update": {"surge": surge}})
     before = {name: host.pod.uid for name, host in world.hosts.items()}
     new = begin(world)
     world.kill(new.pod.name, down_for=999)
@@ -262,10 +283,10 @@ def test_lesson_19_a_bad_pod_halts_the_roll_after_one_and_the_revert_replaces_it
     assert new.pod.name in blockers(world)["RollHalted"]
     assert world.condition("Stalled") == "True"
     untouched = {name: uid for name, uid in before.items() if name in world.hosts} | {}
-    assert sum(world.hosts[name].pod.uid == uid for name, uid in untouched.items()) == 5
+    assert sum(world.hosts[name].pod.uid == uid for name, uid in untouched.items()) == 5 + surge
     world.edit(image=GOOD)
     world.converge()
-    assert sum(one in before.values() for one in (host.pod.uid for host in world.hosts.values())) == 5
+    assert sum(one in before.values() for one in (host.pod.uid for host in world.hosts.values())) == 5 + surge
     assert {host.pod.revision for host in world.hosts.values()} == {pods.revision(world.spec)}
     assert (world.status["blockers"], world.condition("Stalled")) == ([], "False")
 
@@ -285,8 +306,9 @@ def test_lesson_19_a_pod_that_runs_again_after_a_crash_is_not_proven():
     assert kinds(look(world), DeletePod, Handover) != []
 
 
-def test_the_update_waits_for_search_indexes_however_long_they_take():
-    world = running({"shards": 1})
+@BOTH_ORDERS
+def test_the_update_waits_for_search_indexes_however_long_they_take(surge):
+    world = running({"shards": 1, "update": {"surge": surge}})
     new = begin(world)
     new.server.indexes_building = 1
     for _ in range(8):
@@ -299,11 +321,14 @@ def test_the_update_waits_for_search_indexes_however_long_they_take():
     assert list(blockers(world)) == ["RollWaits"]
     assert f"Pod {new.pod.name} is building its search indexes." in blockers(world)["RollWaits"]
     new.server.indexes_building = 0
-    assert len(kinds(look(world), Handover)) == 1
+    if surge:
+        world.reconcile()  # The budget must allow the old replica's eviction first.
+    assert len(kinds(look(world), DeletePod if surge else Handover)) == 1
 
 
-def test_lesson_19_a_pod_that_never_gets_in_sync_halts_the_roll_and_goes_with_the_revert():
-    world = running()
+@BOTH_ORDERS
+def test_lesson_19_a_pod_that_never_gets_in_sync_halts_the_roll_and_goes_with_the_revert(surge):
+    world = running({"update": {"surge": surge}})
     new = begin(world)
     master = world.master(new.pod.shard).server
     new.server.phase, new.server.role, new.server.synced = Phase.ASSIGNED, Role.REPLICA, False
@@ -346,8 +371,9 @@ def test_a_replica_that_lags_late_in_an_update_does_not_halt_the_update():
     assert kinds(look(world), DeletePod, Handover) == []
 
 
-def test_a_pod_that_only_we_do_not_reach_stays_though_its_revision_is_withdrawn():
-    world = running()
+@BOTH_ORDERS
+def test_a_pod_that_only_we_do_not_reach_stays_though_its_revision_is_withdrawn(surge):
+    world = running({"update": {"surge": surge}})
     new = begin(world)
     rounds(world, 2)
     assert new.server.synced
@@ -360,8 +386,9 @@ def test_a_pod_that_only_we_do_not_reach_stays_though_its_revision_is_withdrawn(
     assert kinds(look(world), DeletePod) == []
 
 
-def test_lesson_19_a_pod_that_never_answered_goes_with_the_revert():
-    world = running()
+@BOTH_ORDERS
+def test_lesson_19_a_pod_that_never_answered_goes_with_the_revert(surge):
+    world = running({"update": {"surge": surge}})
     new = begin(world)
     new.is_silent = True
     for row in world.status["shards"]:

@@ -80,10 +80,44 @@ def test_the_progress_does_not_count_additional_members():
     assert messages == {f"A rolling update has {left} of 2 Pods left to replace." for left in (1, 2)}
 
 
-def test_without_the_field_the_update_adds_no_member():
-    world = Surging(update={})
+@pytest.mark.parametrize(
+    ("spec", "copies_min", "members_max"),
+    [
+        ({}, 2, 3),
+        ({"topology": "Replicated"}, 2, 3),
+        ({"replicasPerShard": 2}, 2, 3),
+        ({"storage": {"size": "1Gi"}}, 1, 2),
+        ({"update": {"surge": False}}, 1, 2),
+        ({"expose": {"type": "NodePort"}}, 1, 2),
+        ({"expose": {"type": "NodePort"}, "topology": "Replicated"}, 2, 3),
+    ],
+)
+def test_the_default_adds_a_member_only_if_one_process_would_hold_the_only_copy(
+    spec, copies_min, members_max
+):
+    world = Surging(**{"update": {}} | spec)
     world.update()
-    assert (world.copies_min, world.members_max) == (1, 2)
+    assert (world.copies_min, world.members_max) == (copies_min, members_max)
+
+
+@pytest.mark.parametrize("topology", ["Cluster", "Replicated"])
+def test_with_defaults_a_master_can_crash_at_any_step_of_the_update(topology):
+    for rounds in range(1, 150):
+        world = Surging(topology=topology, update={})
+        world.edit(image="redoubt-server:next")
+        world.advance(rounds)
+        if world.condition("Reconciling") == "False":
+            break
+        world.kill(world.master(0).pod.name)
+        world.update()
+        assert world.condition("DataLost") == "False"
+    assert 5 < rounds < 149
+
+
+def test_a_shard_that_waits_for_other_starts_keeps_its_replica():
+    world = Surging(shards=8, update={"maxConcurrentShards": 8})
+    world.update()
+    assert world.copies_min == 2
 
 
 def test_only_the_shards_in_progress_have_an_additional_member():
@@ -117,7 +151,7 @@ def test_disabling_surge_ends_the_wait():
     world.room, began_s = 2, world.now_s
     world.edit(image="redoubt-server:next")
     world.advance(5)
-    world.edit(update={})
+    world.edit(update={"surge": False})
     world.update()
     assert world.now_s - began_s < NODE_WAIT_S
 

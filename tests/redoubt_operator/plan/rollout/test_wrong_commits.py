@@ -210,22 +210,24 @@ def test_an_expansion_is_complete_when_the_claims_report_it():
     assert (world.condition("Reconciling"), world.status["volumeSize"]) == ("False", "2Gi")
 
 
-def test_a_full_quota_replaces_each_member_once():
-    world = filled()
+@pytest.mark.parametrize(("surge", "wait_s"), [(False, 0), (True, 40)])
+def test_a_full_quota_replaces_each_member_once(surge, wait_s):
+    world = filled(update={"surge": surge})
     world.pods_max = 2
     world.edit(podTemplate={"labels": {"team": "shop"}})
-    for _ in range(40):
+    for _ in range(wait_s + 40):
         world.run(1)
         assert world.condition("Stalled") == "False"
     assert sum(isinstance(one, DeletePod) for one in world.log) == 2
     assert world.condition("Reconciling") == "False"
 
 
-def test_a_quota_that_stays_exceeded_is_reported():
-    world = filled()
+@pytest.mark.parametrize(("surge", "wait_s"), [(False, 0), (True, 40)])
+def test_a_quota_that_stays_exceeded_is_reported(surge, wait_s):
+    world = filled(update={"surge": surge})
     world.pods_max = 1
     world.edit(podTemplate={"labels": {"team": "shop"}})
-    world.run(45)
+    world.run(wait_s + 45)
     assert "exceeded quota" in world.stall()
 
 
