@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 
 from redoubt.hooks.memory import UNCHECKED_BYTES, request_bytes
 from redoubt.resp.inline import quoted
-from redoubt.statistics.slowlog import REDACTED
+from redoubt.statistics.slowlog import redacted
 
 if TYPE_CHECKING:
     from redoubt.command_table.declare import Row
@@ -19,11 +19,6 @@ if TYPE_CHECKING:
 
 # Quoting turns a byte into as many as four, and the line exists in several forms while it is built.
 LINE_GROWTH: Final = 24
-# By command: the keywords that precede secrets, and the number of secret arguments.
-_SECRETS: Final[dict[str, dict[bytes, int]]] = {
-    "hello": {b"AUTH": 2},
-    "migrate": {b"AUTH": 1, b"AUTH2": 2},
-}
 
 
 def start(ctx: Session) -> None:
@@ -54,23 +49,9 @@ def feed(ctx: Session, row: Row, argv: list[bytes]) -> None:
 
 def monitor_line(now_ms: int, ctx: Session, name: str, argv: list[bytes]) -> bytes:
     """Format a command as a MONITOR line."""
-    words = " ".join([quoted(word) for word in without_secrets(name, argv)]).encode()
+    shown = redacted([name.encode(), *argv[1:]])  # `rename-command` can give AUTH another name.
+    shown[0] = argv[0]
+    words = " ".join([quoted(word) for word in shown]).encode()
     seconds, milliseconds = divmod(now_ms, 1000)
     who = (f"unix:{ctx.peer[:-2]}" if ctx.peer.startswith("/") else ctx.peer or "lua").encode("latin-1")
     return b"+%d.%06d [%d %b] %b\r\n" % (seconds, milliseconds * 1000, ctx.database, who, words)
-
-
-def without_secrets(name: str, argv: list[bytes]) -> list[bytes]:
-    """Return the arguments with passwords redacted."""
-    if name == "auth":
-        return [argv[0], *[REDACTED] * (len(argv) - 1)]
-    keywords = _SECRETS.get(name)
-    if keywords is None:
-        return argv
-    words = list(argv)
-    for at, word in enumerate(argv):
-        count = keywords.get(word.upper(), 0) if at else 0
-        if count and at + count < len(argv):
-            words[at + 1 : at + 1 + count] = [REDACTED] * count
-            break
-    return words

@@ -82,11 +82,12 @@ def redacted(argv: list[bytes]) -> list[bytes]:
     elif name == b"config" and len(argv) > 3 and argv[1].lower() == b"set":
         hidden = [at + 1 for at in range(2, len(argv) - 1, 2) if argv[at].lower() in _SECRET_DIRECTIVES]
     elif name in (b"hello", b"migrate"):
+        # A key, a host or a client name can spell the keyword too, so every occurrence counts.
         words = [word.lower() for word in argv]
         for at, word in enumerate(words[1:], 1):
             if word in (b"auth", b"auth2"):
                 count = 2 if name == b"hello" or word == b"auth2" else 1
-                hidden = list(range(at + 1, min(at + 1 + count, len(argv))))
+                hidden.extend(range(at + 1, min(at + 1 + count, len(argv))))
     if not hidden:
         return argv
     shown = list(argv)

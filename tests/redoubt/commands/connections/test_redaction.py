@@ -1,0 +1,24 @@
+"""MONITOR and the slow log hide a password, even if another argument spells its keyword."""
+
+import pytest
+
+from redoubt.clients.monitors import monitor_line
+from redoubt.statistics.slowlog import redacted
+from tests.redoubt.harness import Harness
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        b"HELLO 2 SETNAME auth AUTH user hunter2",
+        b"HELLO 2 AUTH user hunter2 SETNAME auth",
+        b"MIGRATE auth 6379 key 0 1000 AUTH hunter2",
+        b"MIGRATE host 6379 auth 0 1000 AUTH2 user hunter2",
+        b"MIGRATE host 6379  0 1000 AUTH hunter2 KEYS auth other",
+    ],
+)
+def test_an_argument_named_auth_reveals_no_password(command):
+    argv = command.split(b" ")
+    line = monitor_line(0, Harness().connect().session, argv[0].decode().lower(), argv)
+    for shown in (b" ".join(redacted(argv)), line):
+        assert argv[0] in shown and b"(redacted)" in shown and b"hunter2" not in shown
