@@ -85,7 +85,8 @@ def test_lesson_19_a_bad_image_halts_after_one_pod_and_reverts_cleanly(serving: 
         serving.wait_shards(SHARDS)
     assert working.failures() == []
     assert revisions(serving) == {good}
-    assert before <= pod_uids(serving), "no member was replaced"
+    # The canary's shard can keep an additional member that improves its spread, instead of its replica.
+    assert len(before - pod_uids(serving)) <= 1, "the other Pods were never replaced"
     serving.wait_synced()
 
 

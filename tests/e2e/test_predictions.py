@@ -116,4 +116,4 @@ def test_each_prediction_comes_true(platform):
                 status,
             )
         ran = plugin(deployment, "check", "demo", "--strict")
-        assert ran.returncode == 1 and "Set spec.update.surge to true." in ran.stdout
+        assert ran.returncode == 1 and "Set spec.image to an image with a version tag." in ran.stdout

@@ -91,7 +91,7 @@ from redoubt_operator.plan.rollout.master_spread import spread_masters
 from redoubt_operator.plan.rollout.node_drain import move_masters_off_cordoned_nodes
 from redoubt_operator.plan.rollout.quota_release import without_passing_refusals
 from redoubt_operator.plan.rollout.rolling_update import replace_outdated_pods
-from redoubt_operator.plan.rollout.surge import with_surge
+from redoubt_operator.plan.rollout.surge import with_default_surge, with_surge
 from redoubt_operator.plan.rollout.surge_capacity import handle_surge_capacity, with_surge_capacity
 from redoubt_operator.plan.rollout.topology_change import next_topology_step
 from redoubt_operator.plan.rollout.unformed_shards import update_unformed_shard
@@ -139,7 +139,7 @@ def plan(
     spec = without_sites_of_original(step.spec, seen)
     user_spec, spec = spec, with_autoscaled_size(spec, seen)
     spec = with_service_sync(with_bootstrap_access(spec, seen), seen)
-    spec = with_verified_names(spec, seen)
+    spec = with_default_surge(with_verified_names(spec, seen), seen)
     effective = with_tls_phase(with_mounted_secret(spec, seen), seen, seen.pods, now_s)
     view = reported = build_view(effective, seen, seen.pods, seen.claims)
     if (corrected := without_deposed_masters(reported, now_s)) is not seen:

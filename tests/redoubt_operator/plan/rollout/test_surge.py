@@ -114,6 +114,14 @@ def test_with_defaults_a_master_can_crash_at_any_step_of_the_update(topology):
     assert 5 < rounds < 149
 
 
+@pytest.mark.parametrize("shards", [1, 3])
+def test_by_default_the_update_that_adds_volumes_keeps_every_copy(shards):
+    world = Surging(shards=shards, update={})
+    world.edit(storage={"size": "1Gi"})
+    world.update()
+    assert world.copies_min == 2
+
+
 def test_a_shard_that_waits_for_other_starts_keeps_its_replica():
     world = Surging(shards=8, update={"maxConcurrentShards": 8})
     world.update()
