@@ -139,7 +139,7 @@ def plan(
     spec = without_sites_of_original(step.spec, seen)
     user_spec, spec = spec, with_autoscaled_size(spec, seen)
     spec = with_service_sync(with_bootstrap_access(spec, seen), seen)
-    spec = with_default_surge(with_verified_names(spec, seen), seen)
+    spec = with_default_surge(with_verified_names(spec, seen), seen.pods)
     effective = with_tls_phase(with_mounted_secret(spec, seen), seen, seen.pods, now_s)
     view = reported = build_view(effective, seen, seen.pods, seen.claims)
     if (corrected := without_deposed_masters(reported, now_s)) is not seen:

@@ -11,7 +11,7 @@ in that way, the last member is replaced too, and member_count.py then removes o
 from dataclasses import replace
 from typing import Any
 
-from redoubt_operator.model.observation import Observation
+from redoubt_operator.model.observation import Pod
 from redoubt_operator.plan.core.view import ClusterView, Shard
 from redoubt_operator.plan.members.member_count import is_outdated, spread_of
 from redoubt_operator.plan.rollout.rolling_update import nodes_with_starts, outdated_shards, shards_in_update
@@ -19,9 +19,9 @@ from redoubt_operator.plan.rollout.surge_capacity import recorded_surge
 from redoubt_operator.resource.spec import ClusterSpec
 
 
-def with_default_surge(spec: ClusterSpec, seen: Observation) -> ClusterSpec:
+def with_default_surge(spec: ClusterSpec, pods: tuple[Pod, ...]) -> ClusterSpec:
     """Keep the default of a cluster without volumes until a new `spec.storage` has reached every member."""
-    if spec.storage is None or spec.update.surge is not None or all(pod.claim for pod in seen.pods):
+    if spec.storage is None or spec.update.surge is not None or all(pod.claim for pod in pods):
         return spec
     return replace(spec, update=replace(spec.update, surge=replace(spec, storage=None).uses_surge))
 
