@@ -19,6 +19,7 @@ from redoubt_operator.model.actions import (
     SetConfigEpoch,
 )
 from redoubt_operator.model.sample import Sample
+from redoubt_operator.plan.manifests.pods import revision
 from redoubt_operator.plan.planner import plan
 from testbed.data_plane.model import count
 from testbed.data_plane.replies import figures_of
@@ -518,7 +519,7 @@ def test_a_simultaneous_rolling_update_and_scale_out_both_finish():
     world.edit(shards=4, image="redoubt-server:next")
     world.converge(200)
     assert is_balanced(world, 4)
-    assert {host.pod.revision for host in world.hosts.values()} == {world.hosts["demo-0-0"].pod.revision}
+    assert {host.pod.revision for host in world.hosts.values()} == {revision(world.spec)}
     assert keys_of(world) == 300
 
 
