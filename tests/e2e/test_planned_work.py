@@ -122,3 +122,19 @@ def test_a_lone_master_keeps_its_data_in_a_rolling_update_and_leaves_a_cordoned_
         assert deployment.missing_keys(writer) == []
     finally:
         deployment.platform.kubectl("uncordon", node)
+
+
+@pytest.mark.proof
+def test_a_master_can_crash_during_the_update_that_adds_volumes(deployment: Deployment) -> None:
+    create(deployment, topology="Replicated")
+    before = pod_uids(deployment)
+    with deployment.client(deployment.master_of(0)["status"]["podIP"]) as client:
+        assert client.set("key", "kept") and client.wait(1, 0) == 1
+    change(deployment, storage={"size": "1Gi"})
+    deployment.wait_until(lambda: before - pod_uids(deployment), TIMEOUT_S, "the replica is gone")
+    deployment.kill_master(0, TIMEOUT_S)
+    deployment.wait_until(lambda: not before & pod_uids(deployment), TIMEOUT_S, "both Pods are replaced")
+    deployment.wait_settled()
+    with deployment.client(deployment.master_of(0)["status"]["podIP"]) as client:
+        assert client.get("key") == b"kept"
+    assert deployment.condition("DataLost") == "False"
