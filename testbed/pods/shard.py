@@ -111,6 +111,8 @@ class Shard:
         return (
             all(status[name] == "1" for name in ("link-up", "synced", "cluster-ok"))
             and status["syncing"] == "0"
+            # With an overdue PING, the replica may be about to suspect its master.
+            and status["master-id"] not in status.get("unanswered", "")
         )
 
     def wait_for_replica(self, timeout_s: float = WAIT_S_MAX) -> None:

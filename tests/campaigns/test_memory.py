@@ -16,12 +16,14 @@ from campaigns.memory import checks
 from campaigns.memory.campaign import Options, run_round
 from campaigns.memory.checks import check_contents
 from campaigns.memory.drift import SteadyShard
+from campaigns.memory.phases.clients import read_at_once
 from campaigns.memory.round import Round
 from campaigns.memory.trend import DESCRIPTORS, RSS, trends
 from campaigns.memory.values import MIXTURE, JsonDocuments, Strings
 from testbed.pods.client import Violation, encode
 from testbed.pods.limits import Cgroup, Limit, find_cgroup_parent
 from testbed.pods.profile import pod_profile
+from testbed.pods.shard import wait_until
 from testbed.processes import server_command
 
 pytestmark = pytest.mark.process
@@ -120,6 +122,16 @@ def test_a_large_value_that_stays_unreadable_is_a_violation(round, monkeypatch):
     monkeypatch.setattr(series.kind, "read", lambda index, variant: refused)
     with pytest.raises(Violation, match="the reply does not fit"):
         check_contents(round.data)
+
+
+def test_a_read_after_a_long_stall_of_the_master_fails_only_for_its_own_error(round: Round) -> None:
+    master, replica = round.shard.members
+    master.pause()
+    wait_until(lambda: replica.status()["cluster-ok"] == "0", "the replica suspects its master")
+    with master.frozen_for(0.5):
+        read_at_once(round.shard, replica, [encode("GET", "key")])
+    with pytest.raises(Violation, match="without naming the memory limit: CLUSTERDOWN"):
+        read_at_once(round.shard, replica, [encode("EVAL_RO", "return {err = 'CLUSTERDOWN now'}", 0)])
 
 
 def test_a_refusal_below_maxmemory_is_a_violation(round: Round) -> None:

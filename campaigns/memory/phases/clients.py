@@ -29,7 +29,7 @@ from redoubt.resp.replies import ErrorReply
 from redoubt.search.pipeline.meter import RESULT_BYTES_MAX
 from testbed.pods.client import Client, Violation, encode
 from testbed.pods.member import Member
-from testbed.pods.shard import WAIT_S_MAX, wait_until
+from testbed.pods.shard import WAIT_S_MAX, Shard, wait_until
 
 MEGABYTE: Final = 1_000_000
 RANDOM_COUNT_MAX: Final = 1_000_000
@@ -73,7 +73,8 @@ def large_replies(round: Round) -> None:
     ]
     with no_evictions(data):
         for read in round.random.sample(reads, len(reads)):
-            read_at_once(round.random.choice(round.shard.members), [read] * round.random.choice((1, READERS)))
+            member = round.random.choice(round.shard.members)
+            read_at_once(round.shard, member, [read] * round.random.choice((1, READERS)))
 
 
 def slow_clients(round: Round) -> None:
@@ -120,8 +121,8 @@ def queries(round: Round) -> None:
     with no_evictions(data):
         for member in round.shard.members:
             reads = [encode(*query, "TIMEOUT", 0) for query in QUERIES]
-            read_at_once(member, [reads[0]] * READERS)
-            read_at_once(member, round.random.choices(reads, k=READERS))
+            read_at_once(round.shard, member, [reads[0]] * READERS)
+            read_at_once(round.shard, member, round.random.choices(reads, k=READERS))
             # A small query always fits.
             member.client.must("FT.SEARCH", INDEX, "@group:{3}", "LIMIT", 0, 10, "TIMEOUT", 0)
     data.overwrite_for(2.0)
@@ -146,8 +147,11 @@ def second_index(round: Round) -> None:
     master.client.must("FT.DROPINDEX", "second")
 
 
-def read_at_once(member: Member, reads: Sequence[bytes]) -> None:
+def read_at_once(shard: Shard, member: Member, reads: Sequence[bytes]) -> None:
     """Send each read on its own connection. A read may fail only for the memory limit."""
+    # The previous read may have blocked the master for longer than the node timeout. As in Redis, the replica
+    # then replies CLUSTERDOWN until the master has answered its PING.
+    shard.wait_for_replica()
     with ExitStack() as stack:
         clients = [stack.enter_context(closing(member.connect())) for _ in reads]
         for client, read in zip(clients, reads, strict=True):

@@ -60,7 +60,7 @@ def scripts(round: Round) -> None:
     kilobytes = 2 * round.profile.limit_bytes // 1000
     with no_evictions(data):
         for member in round.shard.members:
-            read_at_once(member, [encode("EVAL_RO", HOARDING_SCRIPT, 0, kilobytes)])
+            read_at_once(round.shard, member, [encode("EVAL_RO", HOARDING_SCRIPT, 0, kilobytes)])
     _try_write(round, "EVAL", FLOODING_SCRIPT, 1, SCRATCH, kilobytes // 4, POOL[:4000])
 
 
