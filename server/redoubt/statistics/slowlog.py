@@ -16,7 +16,16 @@ if TYPE_CHECKING:
 
 REDACTED: Final = b"(redacted)"
 # Directives whose values are secrets.
-_SECRET_DIRECTIVES: Final = (b"requirepass", b"masterauth", b"masteruser", b"site-password")
+SECRET_DIRECTIVES: Final = (
+    b"requirepass",
+    b"masterauth",
+    b"primaryauth",
+    b"masteruser",
+    b"primaryuser",
+    b"site-password",
+    b"tls-key-file-pass",
+    b"tls-client-key-file-pass",
+)
 
 
 class SlowEntry:
@@ -80,7 +89,7 @@ def redacted(argv: list[bytes]) -> list[bytes]:
     elif name == b"redoubt" and len(argv) > 5 and argv[1].lower() == b"trust":
         hidden = [5]
     elif name == b"config" and len(argv) > 3 and argv[1].lower() == b"set":
-        hidden = [at + 1 for at in range(2, len(argv) - 1, 2) if argv[at].lower() in _SECRET_DIRECTIVES]
+        hidden = [at + 1 for at in range(2, len(argv) - 1, 2) if argv[at].lower() in SECRET_DIRECTIVES]
     elif name in (b"hello", b"migrate"):
         # A key, a host or a client name can spell the keyword too, so every occurrence counts.
         words = [word.lower() for word in argv]

@@ -7,17 +7,9 @@ from __future__ import annotations
 
 import os
 from pathlib import Path
-from typing import Final
 
 from redoubt.cli.session import read_line
-
-SECRET_SETTINGS: Final = (
-    b"REQUIREPASS",
-    b"MASTERAUTH",
-    b"MASTERUSER",
-    b"TLS-KEY-FILE-PASS",
-    b"TLS-CLIENT-KEY-FILE-PASS",
-)
+from redoubt.statistics.slowlog import SECRET_DIRECTIVES
 
 
 def history_file() -> Path:
@@ -27,7 +19,9 @@ def history_file() -> Path:
 
 def append_history(history: Path, line: str) -> None:
     """Append a line to the history, unless the line may contain a password or the file is not writable."""
-    if is_secret(read_line(os.fsencode(line))[0] or []) or history == Path(os.devnull):
+    text = os.fsencode(line)
+    # A line with unbalanced quotes cannot be parsed, and may still contain a password.
+    if is_secret(read_line(text)[0] or text.split()) or history == Path(os.devnull):
         return
     try:
         descriptor = os.open(history, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o600)
@@ -44,4 +38,6 @@ def is_secret(words: list[bytes]) -> bool:
         return True
     if name in (b"HELLO", b"MIGRATE"):
         return any(word in (b"AUTH", b"AUTH2") for word in rest)
-    return name == b"CONFIG" and rest[:1] == [b"SET"] and any(word in SECRET_SETTINGS for word in rest)
+    return (
+        name == b"CONFIG" and rest[:1] == [b"SET"] and any(word.lower() in SECRET_DIRECTIVES for word in rest)
+    )

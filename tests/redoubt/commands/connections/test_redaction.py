@@ -2,7 +2,10 @@
 
 import pytest
 
+from redoubt.cli.prompt.history import is_secret
 from redoubt.clients.monitors import monitor_line
+from redoubt.config.directives.table import DIRECTIVES
+from redoubt.config.kinds import Secret
 from redoubt.statistics.slowlog import redacted
 from tests.redoubt.harness import Harness
 
@@ -22,3 +25,10 @@ def test_an_argument_named_auth_reveals_no_password(command):
     line = monitor_line(0, Harness().connect().session, argv[0].decode().lower(), argv)
     for shown in (b" ".join(redacted(argv)), line):
         assert argv[0] in shown and b"(redacted)" in shown and b"hunter2" not in shown
+
+
+@pytest.mark.parametrize("name", [name for name, row in DIRECTIVES.items() if isinstance(row.kind, Secret)])
+def test_no_secret_directive_reaches_the_slow_log_or_the_history(name):
+    argv = [b"CONFIG", b"SET", b"hz", b"20", name.encode(), b"hunter2"]
+    assert redacted(argv) == [*argv[:-1], b"(redacted)"]
+    assert is_secret(argv) and not is_secret(argv[:4])
