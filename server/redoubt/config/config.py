@@ -34,6 +34,7 @@ NO_WORDS: Final[list[str]] = []
 AUDITED_EVENTS: Final[list[str]] = ["login", "failed-login", "denial", "admin"]
 # By default, the EndpointSlice controller and kube-proxy can each delay a change of a Service by a second.
 SERVICE_DELAY_MS: Final = 2_000
+BULK_BYTES_DEFAULT: Final = 536_870_912
 NO_HOSTS: Final[dict[str, tuple[str, str]]] = {}
 NO_ADDRESSES: Final[dict[str, tuple[str, int]]] = {}
 NO_USER_LIMITS: Final[dict[str, dict[str, int]]] = {}
@@ -104,7 +105,7 @@ class Config:
     rdma_bind: list[str] = NO_WORDS
     rdma_rx_size: int = 1_048_576
     rdma_completion_vector: int = -1
-    proto_max_bulk_len: int = 536_870_912
+    proto_max_bulk_len: int = BULK_BYTES_DEFAULT
     client_query_buffer_limit: int = 1_073_741_824
     client_output_buffer_limit: dict[str, OutputLimit] = OUTPUT_LIMITS
 
@@ -467,6 +468,15 @@ class Config:
     def extra_service_delay_ms(self) -> int:
         """The part of the delay of a Service for which the default timeouts leave no room."""
         return max(0, self.service_propagation_delay - SERVICE_DELAY_MS)
+
+    @property
+    def stored_bulk_len(self) -> int:
+        """The longest string in a file or from a master.
+
+        A lowered `proto-max-bulk-len` limits only clients, because earlier writes must still load. Some limit
+        is needed, or a damaged length in an AOF would look like a truncated file.
+        """
+        return max(self.proto_max_bulk_len, BULK_BYTES_DEFAULT)
 
     @property
     def hides_cluster(self) -> bool:

@@ -137,7 +137,7 @@ class Applier:
             return _adds_data(argv)
         if argv[0].upper() != b"EXEC":
             return False
-        queued = transaction.commands(self.session.parser.recorded(), self.state.config.proto_max_bulk_len)
+        queued = transaction.commands(self.session.parser.recorded(), self.state.config.stored_bulk_len)
         return any(_adds_data(command) for command in queued)
 
     def skip(self) -> int:
@@ -207,7 +207,7 @@ class Applier:
             # An unknown command runs first and fails, so that no part of its transaction takes effect.
             self._run(transaction.unknown)
         else:
-            bulk_bytes_max = self.state.config.proto_max_bulk_len
+            bulk_bytes_max = self.state.config.stored_bulk_len
             for command in transaction.commands(self.session.parser.recorded(), bulk_bytes_max):
                 if not self.failure:
                     self.state.memory.before_replay(request_bytes(command))

@@ -254,7 +254,7 @@ class MasterLink(LinkOwner):
             return
         if state.gates & GATE_LOADING:
             return  # the files may contain the replication ID and offset
-        parser = RequestParser(state.config.proto_max_bulk_len)
+        parser = RequestParser(state.config.stored_bulk_len)
         session = Session(state, 0, parser, self.name(), "", is_master_link=True)
         session.owner = self
         session.lane = LANE_REPLICA

@@ -74,7 +74,7 @@ class SyncReceiver:
         self._fitted_ms = state.now_ms
         self.loader = DatasetLoader(self.keyspaces, 0, state)
         self.reader = RdbReader(
-            source, self.loader, len(state.keyspaces), state.config.proto_max_bulk_len, state.limits
+            source, self.loader, len(state.keyspaces), state.config.stored_bulk_len, state.limits
         )
         self._commands = state.statistics.commands_processed
         self._mark = b""

@@ -64,7 +64,7 @@ def drop_dataset(site: Site) -> None:
     state, record = site.state, site.record
     assert record is not None
     log.warning("Dropping the keys of shard %d, which the primary site has removed", site.shard())
-    parser = RequestParser(state.config.proto_max_bulk_len)
+    parser = RequestParser(state.config.stored_bulk_len)
     session = Session(state, 0, parser, "primary site", "", is_master_link=True)
     site.stream.put_site_field(UPSTREAM_FIELD, b"")  # If the shard returns, it needs a full sync.
     state.dispatcher.execute(session, with_original_name([b"FLUSHALL", b"ASYNC"]))

@@ -38,7 +38,7 @@ class ReplicaStream:
         # Received commands wait for a pause, for memory or for another shard.
         self.is_held = False
         state = site.state
-        parser = RequestParser(state.config.proto_max_bulk_len)
+        parser = RequestParser(state.config.stored_bulk_len)
         session = Session(state, 0, parser, "primary site", "", is_master_link=True)
         self.applier = Applier(site.replication.replica, session, start.database, is_foreign=True)
         self._heartbeats: deque[Heartbeat] = deque(maxlen=HEARTBEATS_MAX)

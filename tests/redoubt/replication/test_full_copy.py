@@ -94,7 +94,7 @@ def test_a_new_replica_does_not_answer_from_nothing():
 def test_without_room_for_both_the_old_dataset_goes_first():
     network = Network()
     first, second = network.add(1), network.add(2)
-    replica = network.add(3, "--maxmemory", "1400000")
+    replica = network.add(3, "--maxmemory", "1400000", "--enable-debug-command", "yes")
     fill(first)
     fill(second, 40_000)
     follow(network, replica, 1)
@@ -113,9 +113,12 @@ def test_without_room_for_both_the_old_dataset_goes_first():
     assert not replication.is_synced
     assert replication.stream.is_new
     assert replication.replid != replication_of(first).replid
+    for command in ("SAVE", "BGSAVE", "BGSAVE SCHEDULE", "DEBUG RELOAD"):
+        assert b"until a full sync completes" in replica.connect().ask(*command.split()).text
     follow(network, replica, 1)
     network.run(1000)
     assert dataset(replica) == dataset(first)
+    assert replica.connect().ask("SAVE") == SimpleString(b"OK")
 
 
 def test_a_copy_with_limit_completes_where_one_dataset_fits():

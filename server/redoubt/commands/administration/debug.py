@@ -174,6 +174,7 @@ def _reload(ctx: Session, options: list[bytes]) -> Reply:
         return NO_REPLY
     if dump.reload_waiters or ctx.state.gates & GATE_LOADING:
         return admission.LOADING  # never save a partly loaded dataset
+    dump.require_dataset()
     reload = Reload(dump, _ReloadJob(ctx), b"merge" in words or b"noflush" in words)
     if b"nosave" in words:
         reload.load()

@@ -82,6 +82,7 @@ class SaveWaiter(FileJob):
 )
 def save(ctx: Session, argv: list[bytes]) -> Reply:
     dump = dump_file(ctx.state)
+    dump.require_dataset()
     if dump.background is not None:
         raise CommandError(IN_PROGRESS)
     dump.save(SaveWaiter(ctx), ctx.state.now_ms)
@@ -104,6 +105,7 @@ def bgsave(ctx: Session, argv: list[bytes]) -> Reply:
     if len(argv) > 1 and (len(argv) > 2 or argv[1].upper() != b"SCHEDULE"):
         raise CommandError(SYNTAX_ERROR)
     dump = dump_file(ctx.state)
+    dump.require_dataset()
     if dump.background is not None:
         raise CommandError(IN_PROGRESS)
     if ctx.state.log.is_rewriting or ctx.is_atomic:

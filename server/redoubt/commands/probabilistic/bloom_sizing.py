@@ -131,7 +131,7 @@ def check_memory(ctx: Session, present_bytes: int, parts: list[SubFilter]) -> No
     added = sum(sizes)
     total = present_bytes + added
     config = ctx.state.config
-    limit = min(BYTES_MAX, config.proto_max_bulk_len)
+    limit = min(BYTES_MAX, config.stored_bulk_len if ctx.is_master_link else config.proto_max_bulk_len)
     if (max(sizes) if ctx.is_master_link else total) > limit:
         raise CommandError(b"ERR the Bloom filter would need %d bytes, and the limit is %d" % (total, limit))
     if added > UNCHECKED_BYTES_MAX and config.maxmemory and not ctx.is_master_link:

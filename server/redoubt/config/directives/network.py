@@ -81,7 +81,7 @@ ROWS: Final[list[Directive]] = [
         "HTTP port for `/metrics`, `/livez` and `/readyz`. 0 disables the port.",
         is_mutable=False,
     ),
-    Directive("proto-max-bulk-len", Memory(1 << 20), "Maximum size of one command argument."),
+    Directive("proto-max-bulk-len", Memory(1 << 20), "Maximum size of one argument from a client."),
     Directive(
         "client-query-buffer-limit",
         Memory(1 << 20),

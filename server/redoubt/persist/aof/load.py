@@ -218,7 +218,7 @@ class AofLoader(FileJob):
     def _begin_snapshot(self) -> None:
         state = self.state
         self._snapshot = RdbReader(
-            self._path, self._loader, len(state.keyspaces), state.config.proto_max_bulk_len, state.limits
+            self._path, self._loader, len(state.keyspaces), state.config.stored_bulk_len, state.limits
         )
 
     def _end_snapshot(self) -> None:
@@ -388,7 +388,7 @@ class CommandFile:
         # command.
         self.consumed_bytes = 0
         state = load.state
-        self.parser = RequestParser(state.config.proto_max_bulk_len)
+        self.parser = RequestParser(state.config.stored_bulk_len)
         self.session = Session(state, 0, self.parser, "aof", "", is_master_link=True)
         self.session.now_ms = 0  # nothing expires during the replay
         self.session.is_unpropagated = True
@@ -494,7 +494,7 @@ class CommandFile:
             self._transaction = OpenTransaction(self.parser.consumed_bytes())
         elif name == b"EXEC" and self._transaction is not None:
             transaction, self._transaction = self._transaction, None
-            bulk_bytes_max = self.load.state.config.proto_max_bulk_len
+            bulk_bytes_max = self.load.state.config.stored_bulk_len
             for command in transaction.commands(self.parser.recorded(), bulk_bytes_max):
                 self._make_room(request_bytes(command))
                 self._run(command)

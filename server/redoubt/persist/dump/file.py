@@ -24,6 +24,7 @@ from redoubt.persist.rdb.pacing import DatasetTooLarge, load_chunk
 from redoubt.persist.rdb.reader import RdbReader
 from redoubt.persist.replay.errors import exit_after_load
 from redoubt.persist.snapshot.forkless import begin_snapshot, drained
+from redoubt.resp.replies import CommandError
 from redoubt.state.scheduler import Backlog
 
 if TYPE_CHECKING:
@@ -109,6 +110,13 @@ class DumpFile(PersistenceHook):
 
     def is_saving(self) -> bool:
         return self.background is not None
+
+    def require_dataset(self) -> None:
+        """Refuse a command that would overwrite the only copy of the data with an empty file."""
+        if self.state.replication.is_dataset_dropped:
+            raise CommandError(
+                b"ERR A full sync has dropped the dataset. The RDB file is kept until a full sync completes."
+            )
 
     def save(self, job: FileJob, now_ms: int, is_latest: bool = False) -> None:
         """Write the whole dataset at the end of this iteration, and report the outcome to `job`.
@@ -270,7 +278,7 @@ class Load(FileJob):
         keeps_expired = state.replication.is_replica or config.cluster_enabled or config.import_mode
         self.loader = DatasetLoader(state.keyspaces, 0 if keeps_expired else state.unix_of(now_ms), state)
         self.reader = RdbReader(
-            dump.path(), self.loader, len(state.keyspaces), config.proto_max_bulk_len, state.limits
+            dump.path(), self.loader, len(state.keyspaces), config.stored_bulk_len, state.limits
         )
 
     def began(self, size_bytes: int) -> None:

@@ -40,7 +40,7 @@ class Reload(FileJob):
         self.loader.replaces = keeps_data
         config = state.config
         databases = len(state.keyspaces)
-        self.reader = RdbReader(dump.path(), self.loader, databases, config.proto_max_bulk_len, state.limits)
+        self.reader = RdbReader(dump.path(), self.loader, databases, config.stored_bulk_len, state.limits)
 
     def load(self) -> None:
         """Start reading the file."""
