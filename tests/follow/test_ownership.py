@@ -185,3 +185,19 @@ def test_new_keys_do_not_hide_that_a_restarted_source_lost_the_old_keys(is_saved
         ask(source, "DEBUG", "CHANGE-REPL-ID")
         assert ("without its data" in wait_for_verdict(source, target)) is not is_saved
         assert len(everything([target])) == (500 if is_saved else 200)
+
+
+@pytest.mark.parametrize("start", [redis_process, server_process])
+@pytest.mark.parametrize(("saved", "is_refused"), [(10, True), (190, False)])
+def test_a_source_that_restarts_from_an_old_snapshot_is_no_promoted_replica(start, saved, is_refused) -> None:
+    with start(*AT_ONCE) as source, server_process(*AT_ONCE) as target:
+        set_keys(source, saved)
+        with following(address(source), target) as follow:
+            follow.wait_until_following()
+            save(source)  # The file has the replication ID that the target follows.
+            set_keys(source, 200)
+            follow.wait_for(lambda: len(everything([target])) == 200, "the later keys")
+        source.kill()
+        source.start()
+        assert ("without its data" in wait_for_verdict(source, target)) is is_refused
+        assert len(everything([target])) == (200 if is_refused else saved)

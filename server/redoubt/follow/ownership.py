@@ -37,6 +37,8 @@ class _ShardState(NamedTuple):
     keys: int
     run_id: str
     is_loading: bool
+    continued_replids: set[str]
+    """Like `replids`, but without the ID of a loaded snapshot that may be older than the target's copy."""
 
 
 def origin_of(sources: SourceTopology, source_shards: list[SourceShard], target: FollowTarget) -> Origin:
@@ -156,7 +158,7 @@ def source_data_loss(
 
 def _is_unknown(state: _ShardState, target: FollowTarget) -> bool:
     """Return whether a master is neither the one that the target has copied nor its promoted replica."""
-    if state.replids & target.followed_replids():
+    if state.continued_replids & target.followed_replids():
         return False
     if target.has_positions():
         return True
@@ -174,7 +176,7 @@ def _find_loss(
     if source_keys < copied * SURVIVING_SHARE_MIN:
         return _loss_text("the source", f"it had {source_keys} keys, and the target has {copied}"), unknown
     followed = target.followed_replids()
-    if followed and followed <= {replid for state in states for replid in state.replids}:
+    if followed and followed <= {replid for state in states for replid in state.continued_replids}:
         return "", []  # Every followed shard still exists, so resharding has added the unknown shards.
     by_slot = [0] * SLOTS
     for _, keys in _key_batches(target, target.includes_database) if len(states) > 1 else ():
@@ -233,7 +235,23 @@ def _state_of(source_shard: SourceShard, target: FollowTarget) -> _ShardState:
         replids = _replids_of(source)
         run_id = source.info("server").get("run_id", "")
         keys = sum(keys for db, (keys, _) in source.databases().items() if target.includes_database(db))
-    return _ShardState(source_shard, replids, keys, run_id, is_loading)
+        continued_replids = replids - {_rewound_replid(source, target)}
+    return _ShardState(source_shard, replids, keys, run_id, is_loading, continued_replids)
+
+
+def _rewound_replid(source: Reader, target: FollowTarget) -> str:
+    """Return the second replication ID if it comes from a file that may lack copied writes, or "".
+
+    A master that restarts from a snapshot reports the same IDs as a promoted replica, but has never received
+    a replication stream.
+    """
+    if source.info("stats").get("total_net_repl_input_bytes") != "0":
+        return ""
+    fields = source.info("replication")
+    replid = fields.get("master_replid2", "")
+    positions = [one for shard in target.shards for one in shard.positions.values() if one.replid == replid]
+    first_missing = int(fields.get("second_repl_offset", 0))
+    return "" if positions and all(one.offset < first_missing for one in positions) else replid
 
 
 def _replids_of(source: Reader) -> set[str]:
