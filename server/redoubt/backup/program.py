@@ -60,11 +60,24 @@ def run(words: list[str], environment: Mapping[str, str]) -> int:
     except TransferError as error:
         report_error(args, error)
         return EXIT_TEMPORARY if error.reason in TEMPORARY_REASONS else 1
+    except BrokenPipeError:
+        if VERBS[args.verb] is not _open:
+            raise
+        _discard_output()  # A reader such as `head` has seen enough of the file.
+        return 0
     report(args, {"reason": "", **outcome})
     has_printed_file = VERBS[args.verb] is _open
     if (text or args.json) and not has_printed_file:
-        print(json.dumps(outcome) if args.json else text)
+        try:
+            print(json.dumps(outcome) if args.json else text, flush=True)
+        except BrokenPipeError:
+            _discard_output()
     return 0
+
+
+def _discard_output() -> None:
+    """Keep the flush at exit from failing on a closed pipe."""
+    os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
 
 
 def _run_command(args: argparse.Namespace, environment: Mapping[str, str]) -> Outcome:
@@ -317,6 +330,6 @@ def main() -> int:
         return 130
     except Interrupted as interrupted:
         return 128 + interrupted.number
-    except BrokenPipeError:  # The reader closed standard output.
-        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
-        return 0
+    except BrokenPipeError:  # A closed pipe interrupted the work, or the report of its failure.
+        _discard_output()
+        return 128 + signal.SIGPIPE
