@@ -24,6 +24,7 @@ from redoubt.cli.cluster.view import Cluster, node_at
 from redoubt.cli.options import Options, parse
 from redoubt.data.key_slot import SLOTS
 from redoubt.toolkit.nodes import ClusterError, Node, ranges
+from testbed import process_cluster
 from testbed.preloaded import server_process
 from testbed.processes import PROCESS_TIMEOUT_S, ServerProcess, environment, redis_process, until
 
@@ -208,3 +209,19 @@ def test_a_cluster_is_made_changed_mended_and_saved(
     assert capfd.readouterr().out.split() == nodes.judged().split()
     assert nodes.run("call", first, "DBSIZE", "--cluster-only-masters") == 0
     assert nodes.run("set-timeout", first, "6000") == 0
+
+
+@pytest.mark.process
+def test_fix_overwrites_a_key_of_the_slot_owner_only_on_request() -> None:
+    with process_cluster.cluster(3) as servers:
+        nodes = Nodes(servers)
+        owner = next(place for place in range(3) if b"OK" in nodes.ask(place, "SET", "key", "old"))
+        other, slot = (owner + 1) % 3, int(nodes.ask(0, "CLUSTER", "KEYSLOT", "key"))
+        # A failover during MIGRATE leaves a duplicate, and an owner that knows of no migration.
+        nodes.ask(other, "CLUSTER", "SETSLOT", slot, "IMPORTING", nodes.ids[owner])
+        nodes.ask(owner, "MIGRATE", "127.0.0.1", servers[other].port, "key", 0, 60_000, "COPY")
+        nodes.ask(owner, "SET", "key", "new")
+        code = nodes.run("fix", nodes.addresses[0])
+        assert (code, nodes.ask(owner, "GET", "key")) == (1, b"new")
+        code = nodes.run("fix", nodes.addresses[0], "--cluster-replace")
+        assert (code, nodes.ask(owner, "GET", "key")) == (0, b"old")

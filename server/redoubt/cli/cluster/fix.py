@@ -32,7 +32,7 @@ def fix(options: Options, cluster: Cluster) -> int:
     """Repair the cluster and return the exit code. Raises ClusterError."""
     searches_owners = "--cluster-search-multiple-owners" in options.mode_options
     check(cluster, searches_owners)
-    migrate_options = parse_migrate_options(options, replaces=True)
+    migrate_options = parse_migrate_options(options)
     open_slots, uncovered = cluster.open_slots(), cluster.uncovered_slots()
     is_allowed = "--cluster-fix-with-unreachable-masters" in options.mode_options
     if cluster.unreachable_masters and (open_slots or uncovered) and not is_allowed:
@@ -81,7 +81,8 @@ def close_slot(cluster: Cluster, slot: int, migrate_options: MigrateOptions) -> 
         source, target = migrating[0], importing[0]
         if source.migrating[slot] == target.id:
             print(f">>> Case 1: Moving slot {slot} from {source.address} to {target.address}")
-            move_slot(cluster, source, target, slot, migrate_options)
+            # Clients use the source's key for as long as it exists, so a duplicate on the target is stale.
+            move_slot(cluster, source, target, slot, replace(migrate_options, replaces=True))
             source.slots.discard(slot)
             target.slots.add(slot)
             _clear_open_slot(cluster, slot)
@@ -104,7 +105,7 @@ def consolidate_slot(cluster: Cluster, slot: int, owner: Node, migrate_options: 
             if slot not in node.slots:
                 # A node migrates keys only for a slot that it owns or imports.
                 node.execute("CLUSTER", "SETSLOT", slot, "IMPORTING", owner.id)
-            move_keys(node, owner, slot, replace(migrate_options, replaces=True))
+            move_keys(node, owner, slot, migrate_options)
         print(f">>> Setting {slot} as STABLE in {node.address}")
         node.execute_checked("CLUSTER", "SETSLOT", slot, "STABLE")
         node.execute("CLUSTER", "SETSLOT", slot, "NODE", owner.id)

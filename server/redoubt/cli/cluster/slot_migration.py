@@ -37,7 +37,7 @@ class MigrateOptions:
     database: int = 0
 
 
-def parse_migrate_options(options: Options, replaces: bool = False) -> MigrateOptions:
+def parse_migrate_options(options: Options) -> MigrateOptions:
     """Build the MIGRATE options from the command line. Raises ClusterError."""
     flags = options.mode_options
     credentials: tuple[str, ...] = ()
@@ -48,7 +48,7 @@ def parse_migrate_options(options: Options, replaces: bool = False) -> MigrateOp
     return MigrateOptions(
         parse_count(flags.get("--cluster-timeout", str(MIGRATE_TIMEOUT_MS))),
         parse_count(flags.get("--cluster-pipeline", str(PIPELINE_KEYS))),
-        replaces or "--cluster-replace" in flags,
+        "--cluster-replace" in flags,
         credentials,
     )
 
