@@ -2,7 +2,7 @@
 
 import pytest
 
-from redoubt.cli.prompt.history import is_secret
+from redoubt.cli.prompt.history import append_history, is_secret
 from redoubt.clients.monitors import monitor_line
 from redoubt.config.directives.table import DIRECTIVES
 from redoubt.config.kinds import Secret
@@ -32,3 +32,9 @@ def test_no_secret_directive_reaches_the_slow_log_or_the_history(name):
     argv = [b"CONFIG", b"SET", b"hz", b"20", name.encode(), b"hunter2"]
     assert redacted(argv) == [*argv[:-1], b"(redacted)"]
     assert is_secret(argv) and not is_secret(argv[:4])
+
+
+def test_the_history_omits_a_password_with_unbalanced_quotes(tmp_path):
+    for line in ('AUTH "hunter2', 'GET "key'):
+        append_history(tmp_path / "history", line)
+    assert (tmp_path / "history").read_text() == 'GET "key\n'
