@@ -124,8 +124,9 @@ def test_a_large_value_that_stays_unreadable_is_a_violation(round, monkeypatch):
         check_contents(round.data)
 
 
-def test_a_read_after_a_long_stall_of_the_master_fails_only_for_its_own_error(round: Round) -> None:
+def test_a_read_after_a_long_stall_of_the_master_fails_only_for_its_own_error(round, request) -> None:
     master, replica = round.shard.members
+    request.addfinalizer(master.resume)
     master.pause()
     wait_until(lambda: replica.status()["cluster-ok"] == "0", "the replica suspects its master")
     with master.frozen_for(0.5):

@@ -248,6 +248,8 @@ def _rewound_replid(source: Reader, target: FollowTarget) -> str:
     if source.info("stats").get("total_net_repl_input_bytes") != "0":
         return ""
     fields = source.info("replication")
+    if fields.get("master_replid") in target.followed_replids():
+        return ""  # The target has copied this master since its start.
     replid = fields.get("master_replid2", "")
     positions = [one for shard in target.shards for one in shard.positions.values() if one.replid == replid]
     first_missing = int(fields.get("second_repl_offset", 0))

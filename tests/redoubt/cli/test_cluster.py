@@ -212,7 +212,8 @@ def test_a_cluster_is_made_changed_mended_and_saved(
 
 
 @pytest.mark.process
-def test_fix_overwrites_a_key_of_the_slot_owner_only_on_request() -> None:
+@pytest.mark.parametrize("value", ["old", "new"])
+def test_fix_overwrites_a_key_of_the_slot_owner_only_on_request(value: str) -> None:
     with process_cluster.cluster(3) as servers:
         nodes = Nodes(servers)
         owner = next(place for place in range(3) if b"OK" in nodes.ask(place, "SET", "key", "old"))
@@ -220,8 +221,8 @@ def test_fix_overwrites_a_key_of_the_slot_owner_only_on_request() -> None:
         # A failover during MIGRATE leaves a duplicate, and an owner that knows of no migration.
         nodes.ask(other, "CLUSTER", "SETSLOT", slot, "IMPORTING", nodes.ids[owner])
         nodes.ask(owner, "MIGRATE", "127.0.0.1", servers[other].port, "key", 0, 60_000, "COPY")
-        nodes.ask(owner, "SET", "key", "new")
+        nodes.ask(owner, "SET", "key", value)
         code = nodes.run("fix", nodes.addresses[0])
-        assert (code, nodes.ask(owner, "GET", "key")) == (1, b"new")
+        assert (code, nodes.ask(owner, "GET", "key")) == (int(value == "new"), value.encode())
         code = nodes.run("fix", nodes.addresses[0], "--cluster-replace")
         assert (code, nodes.ask(owner, "GET", "key")) == (0, b"old")

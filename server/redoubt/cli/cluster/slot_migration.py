@@ -182,26 +182,39 @@ def migrate(
 def require_equal_values(source: Node, target: Node, keys: list[bytes]) -> None:
     """Raise ClusterError if a key has different values on the source and the target."""
     print("*** Checking key values on both nodes...")
-    ours, theirs = (
-        source.execute("DEBUG", "DIGEST-VALUE", *keys),
-        target.execute("DEBUG", "DIGEST-VALUE", *keys),
-    )
-    if not isinstance(ours, list) or not isinstance(theirs, list):
-        raise ClusterError("*** Value check failed!\nPlease fix the above problems or use --cluster-replace.")
-    missing = b"0" * 40
-    differing = [
-        key
-        for key, one, two in zip(keys, ours, theirs, strict=True)
-        if one != two and missing not in _texts(two)
-    ]
+    differing = _differing_keys(source, target, keys)
     if differing:
         names = "\n".join(f"    - {key.decode(errors='backslashreplace')}" for key in differing)
         raise ClusterError(
             f"*** Found {len(differing)} key(s) in both source node and target node having different "
             f"values.\n{names}\n"
             "Please fix the above key(s) manually and try again or relaunch the command\n"
-            "with --cluster-replace option to force key overriding."
+            "with --cluster-replace option to force key overriding.\n"
+            f"That option overwrites the values on {target.address}. To keep them instead, send ASKING "
+            f"and DEL for each key to {source.address}."
         )
+
+
+def _differing_keys(source: Node, target: Node, keys: list[bytes]) -> list[bytes]:
+    ours, theirs = (node.execute("DEBUG", "DIGEST-VALUE", *keys) for node in (source, target))
+    if not isinstance(ours, list) or not isinstance(theirs, list):
+        # DEBUG is disabled by default. Equal values can have different dumps, which errs on the safe side.
+        return [key for key in keys if _dump(target, key) not in (None, _dump(source, key))]
+    missing = b"0" * 40
+    return [
+        key
+        for key, one, two in zip(keys, ours, theirs, strict=True)
+        if one != two and missing not in _texts(two)
+    ]
+
+
+def _dump(node: Node, key: bytes) -> bytes | None:
+    """Return the serialized value of a key in an open slot, or None if the node lacks the key."""
+    node.execute_checked("ASKING")
+    reply = node.execute("DUMP", key)
+    if isinstance(reply, ErrorReply) and not reply.text.startswith(b"ASK "):
+        raise ClusterError(f"*** Value check failed on {node.address}: {reply.text.decode(errors='replace')}")
+    return reply if isinstance(reply, bytes) else None
 
 
 def _texts(reply: object) -> tuple[bytes, ...]:
