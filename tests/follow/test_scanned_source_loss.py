@@ -5,6 +5,7 @@ from __future__ import annotations
 import signal
 from collections.abc import Iterator
 from contextlib import contextmanager
+from pathlib import Path
 
 import pytest
 
@@ -33,6 +34,12 @@ def frozen(follow: Follow) -> Iterator[None]:
         yield
     finally:
         follow.process.send_signal(signal.SIGCONT)
+
+
+def create_backlog(source: ServerProcess) -> None:
+    """Redis writes its replication ID to a snapshot only after a replica has connected."""
+    with redis_process(*NO_PSYNC, "--replicaof", "127.0.0.1", str(source.port)) as replica:
+        until(lambda: b"connected" in ask(replica, "ROLE"))
 
 
 def reports_loss(follow: Follow) -> bool:
@@ -113,3 +120,39 @@ def test_a_failover_is_followed(is_late: bool) -> None:
             ask(source, "REPLICAOF", "127.0.0.1", replica.port)
             follow.wait_until_following()
             expect_copy(follow, replica)
+
+
+def test_a_source_that_is_restored_after_an_empty_restart_is_followed() -> None:
+    with redis_process(*NO_PSYNC) as source, server_process(*CAPPED) as target:
+        set_keys(source, KEYS)
+        create_backlog(source)
+        with following(address(source), target) as follow:
+            follow.wait_until_following()
+            save(source)
+            source.kill()
+            backup = Path(source.directory, "dump.rdb").rename(Path(source.directory, "backup"))
+            source.start()
+            expect_refusal(follow)
+            source.kill()
+            backup.rename(Path(source.directory, "dump.rdb"))
+            source.start()
+            follow.wait_until_following()
+            expect_copy(follow, source)
+
+
+def test_a_source_that_restarts_from_an_old_snapshot_stays_refused_after_a_refill() -> None:
+    with redis_process(*NO_PSYNC) as source, server_process(*CAPPED) as target:
+        create_backlog(source)
+        save(source)
+        set_keys(source, KEYS)
+        before = everything([source])
+        with following(address(source), target) as follow:
+            follow.wait_until_following()
+            source.kill()
+            source.start()
+            expect_refusal(follow)
+            set_keys(source, KEYS, size=2)
+            failures = follow.status()["failures"]
+            follow.wait_for(lambda: follow.status().get("failures", 0) > failures + 1, "two more attempts")
+            assert reports_loss(follow)
+            assert everything([target]) == before

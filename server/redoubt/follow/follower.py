@@ -393,10 +393,13 @@ class Follower:
 
     def _protect_copy(self, target: FollowTarget, source_shards: list[SourceShard]) -> None:
         """Raise TransferError rather than replace the possibly only copy of the data."""
-        if self._source_loss and not (
-            target.has_positions() or ownership.has_restarted(source_shards, target)
+        # With PSYNC, `_resume` sees that the data is back.
+        if (
+            self._source_loss
+            and not target.has_positions()
+            and ownership.may_have_data(source_shards, target)
         ):
-            self._source_loss = ""  # A replica with the data has taken over. With PSYNC, `_resume` sees that.
+            self._source_loss = ""
         if self._must_empty() or not target.has_all_keys():
             self._source_loss = ""
         elif loss := self._source_loss or ownership.source_data_loss(source_shards, target, self._check_stop):

@@ -119,6 +119,17 @@ def has_restarted(source_shards: list[SourceShard], target: FollowTarget) -> boo
     return any(_is_unknown(_state_of(one, target), target) for one in source_shards)
 
 
+def may_have_data(source_shards: list[SourceShard], target: FollowTarget) -> bool:
+    """Return whether each master is the copied one, its promoted replica, or restored from its snapshot.
+
+    A snapshot can be old, so `source_data_loss` must still count the keys.
+    """
+    states = (_state_of(one, target) for one in source_shards)
+    return all(
+        state.replids & target.followed_replids() or not _is_unknown(state, target) for state in states
+    )
+
+
 def check_same_master(source: Reader, target: FollowTarget) -> None:
     """End the attempt if this master is not in its origin. The next attempt checks for a data loss."""
     origin = target.shards[0].origin
