@@ -10,7 +10,7 @@ import pytest
 
 from testbed.follow import everything, following, set_keys
 from testbed.preloaded import BACKUP, run, server_process
-from testbed.process_cluster import AT_ONCE, address, ask, cluster, fill, save
+from testbed.process_cluster import AT_ONCE, address, ask, cluster, fill, is_formed, save
 from testbed.processes import ServerProcess, redis_process, until
 
 pytestmark = pytest.mark.process
@@ -113,6 +113,32 @@ def test_one_source_shard_that_restarts_empty_keeps_its_copy() -> None:
             follow.wait_for(lambda: "master of slots" in follow.status().get("trouble", ""), "the refusal")
             follow.cut_over("--source-lost")
         assert everything([target]) == values
+
+
+@pytest.mark.parametrize("is_saved", [False, True])
+def test_a_second_shard_that_restarts_during_a_refusal_is_checked_too(is_saved: bool) -> None:
+    def restart(server: ServerProcess) -> None:
+        server.kill()
+        server.start()
+        until(lambda: is_formed(server, 3))
+
+    with cluster(3, start=redis_process) as source, server_process(*AT_ONCE) as target:
+        old, new = ({b"k%d" % number: value for number in range(90)} for value in (b"old", b"new"))
+        fill(source, old)
+        with following(address(source[0]), target) as follow:
+            follow.wait_until_following()
+            restart(source[1])
+            follow.wait_for(lambda: "master of slots" in follow.status().get("trouble", ""), "the refusal")
+            if is_saved:
+                save(source[2])
+            restart(source[2])
+            failures = follow.status()["failures"]
+            follow.wait_for(lambda: follow.status()["failures"] > failures + 2, "three more attempts")
+        fill(source, new)
+        save(source[1])  # The file stands for a backup of the first shard.
+        restart(source[1])
+        assert ("without its data" in wait_for_verdict(source[0], target)) is not is_saved
+        assert everything([target]) == (new if is_saved else old)
 
 
 def test_a_renamed_flush_causes_a_full_sync_and_replace_starts_over() -> None:

@@ -116,6 +116,7 @@ class Follower:
         self._has_binary_json = False
         self._source_loss = ""
         """Stays set while the target has its copy, so that new writes to the source cannot hide the loss."""
+        self._intact_masters: set[str] = set()
         self._was_released: bool | None = None
         """Whether the target was open to applications when this process first connected."""
         self._foreign_keys = ""
@@ -393,21 +394,21 @@ class Follower:
 
     def _protect_copy(self, target: FollowTarget, source_shards: list[SourceShard]) -> None:
         """Raise TransferError rather than replace the possibly only copy of the data."""
-        # With PSYNC, `_resume` sees that the data is back.
-        if (
-            self._source_loss
-            and not target.has_positions()
-            and ownership.may_have_data(source_shards, target)
-        ):
-            self._source_loss = ""
+        if not self._source_loss:
+            self._intact_masters.clear()
+        elif not target.has_positions() and ownership.may_have_data(source_shards, target):
+            self._source_loss = ""  # With PSYNC, `_resume` sees that the data is back.
         if self._must_empty() or not target.has_all_keys():
             self._source_loss = ""
-        elif loss := self._source_loss or ownership.source_data_loss(source_shards, target, self._check_stop):
+            return
+        # This check also runs during a refusal, in which another shard can lose its data.
+        found = ownership.source_data_loss(source_shards, target, self._intact_masters, self._check_stop)
+        if loss := self._source_loss or found:
             self._source_loss, self._has_begun = loss, True
             raise TransferError(Reason.SOURCE_UNAVAILABLE, loss)
-        elif self._foreign_keys:
+        if self._foreign_keys:
             raise TransferError(Reason.TARGET_NOT_EMPTY, self._foreign_keys)
-        elif not self._has_begun:
+        if not self._has_begun:
             ownership.check_older_copy(source_shards, target)
 
     def _check_stop(self) -> None:

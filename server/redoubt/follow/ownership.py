@@ -145,26 +145,29 @@ def check_same_master(source: Reader, target: FollowTarget) -> None:
 
 
 def source_data_loss(
-    source_shards: list[SourceShard], target: FollowTarget, on_batch: Callable[[], None]
+    source_shards: list[SourceShard], target: FollowTarget, intact: set[str], on_batch: Callable[[], None]
 ) -> str:
     """Describe a source, or one of its shards, that has restarted without most of the copied keys.
 
-    The target stores the result for that source process, whose applications may soon refill the same keys.
-    Counting a shard's keys on the target can take long. `on_batch` may raise an exception to end the count.
+    The target stores the result for each source process, whose applications may soon refill the same keys.
+    Counting a shard's keys on the target can take long, so `intact` collects the run IDs that need no second
+    count. `on_batch` may raise an exception to end the count.
     """
     states = [_state_of(one, target) for one in source_shards]
-    unknown = [state for state in states if _is_unknown(state, target)]
-    if not unknown:
-        return ""
+    unknown = [state for state in states if _is_unknown(state, target) and state.run_id not in intact]
     if any(state.is_loading for state in unknown):  # INFO counts only the keys that are loaded so far.
         raise TransferError(Reason.SOURCE_UNAVAILABLE, "a master of the source is still loading its data")
-    for shard, state in product(target.shards, unknown):
-        if text := shard.source_losses.get(state.run_id):
-            return text
-    text, losers = _find_loss(states, unknown, target, on_batch)
-    for shard, state in product(target.shards, losers):
-        shard.record_source_loss(state.run_id, text)
-    return text
+    stored = {run_id: text for shard in target.shards for run_id, text in shard.source_losses.items()}
+    losses = {state.run_id: stored[state.run_id] for state in unknown if state.run_id in stored}
+    if unchecked := [state for state in unknown if state.run_id not in stored]:
+        # After one shard's loss, a low total says nothing about the other shards.
+        found = {} if losses else _total_loss(states, unchecked, target)
+        found = found or _shard_losses(states, unchecked, target, on_batch)
+        for shard, (run_id, text) in product(target.shards, found.items()):
+            shard.record_source_loss(run_id, text)
+        intact.update(state.run_id for state in unchecked if state.run_id and state.run_id not in found)
+        losses |= found
+    return next(iter(losses.values()), "")
 
 
 def _is_unknown(state: _ShardState, target: FollowTarget) -> bool:
@@ -179,32 +182,43 @@ def _is_unknown(state: _ShardState, target: FollowTarget) -> bool:
     return all(state.run_id not in origin.run_ids for origin in target.origins())
 
 
-def _find_loss(
-    states: list[_ShardState], unknown: list[_ShardState], target: FollowTarget, on_batch: Callable[[], None]
-) -> tuple[str, list[_ShardState]]:
-    """Return the description of a data loss, or "", and the source masters that lost data."""
+def _total_loss(
+    states: list[_ShardState], unknown: list[_ShardState], target: FollowTarget
+) -> dict[str, str]:
+    """Return a description for the run ID of every unknown master if the whole source has too few keys."""
     source_keys, copied = sum(state.keys for state in states), sum(one.key_count() for one in target.shards)
-    if source_keys < copied * SURVIVING_SHARE_MIN:
-        return _loss_text("the source", f"it had {source_keys} keys, and the target has {copied}"), unknown
+    if source_keys >= copied * SURVIVING_SHARE_MIN:
+        return {}
+    text = _loss_text("the source", f"it had {source_keys} keys, and the target has {copied}")
+    return {state.run_id: text for state in unknown}
+
+
+def _shard_losses(
+    states: list[_ShardState], unknown: list[_ShardState], target: FollowTarget, on_batch: Callable[[], None]
+) -> dict[str, str]:
+    """Return a description for the run ID of each unknown master that lacks most keys of its slots."""
     followed = target.followed_replids()
     if followed and followed <= {replid for state in states for replid in state.continued_replids}:
-        return "", []  # Every followed shard still exists, so resharding has added the unknown shards.
+        return {}  # Every followed shard still exists, so resharding has added the unknown shards.
     by_slot = [0] * SLOTS
     for _, keys in _key_batches(target, target.includes_database) if len(states) > 1 else ():
         on_batch()
         for slot in map(key_slot, keys):
             by_slot[slot] += 1
     run_ids = {run_id for origin in target.origins() for run_id in origin.run_ids}
+    losses = {}
     for state in unknown:
         subject = f"the source's master of slots {state.shard.name}" if len(states) > 1 else "the source"
         copied = sum(sum(by_slot[first : last + 1]) for first, last in state.shard.slots)
-        if state.keys < copied * SURVIVING_SHARE_MIN:
-            return _loss_text(subject, f"it had {state.keys} keys, and the target has {copied}"), [state]
         # Redis also changes its replication ID without a restart, when it frees an unused backlog.
         is_restarted = bool(run_ids) and state.run_id not in run_ids
-        if is_restarted and (evidence := _missing_sample(state.shard, target, on_batch)):
-            return _loss_text(subject, evidence), [state]
-    return "", []
+        if state.keys < copied * SURVIVING_SHARE_MIN:
+            losses[state.run_id] = _loss_text(
+                subject, f"it had {state.keys} keys, and the target has {copied}"
+            )
+        elif is_restarted and (evidence := _missing_sample(state.shard, target, on_batch)):
+            losses[state.run_id] = _loss_text(subject, evidence)
+    return losses
 
 
 def _missing_sample(source_shard: SourceShard, target: FollowTarget, on_batch: Callable[[], None]) -> str:
