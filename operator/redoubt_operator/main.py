@@ -1,6 +1,7 @@
 """The `redoubt-operator` process: wait for the leader Lease, then run the controllers.
 
-A standby only serves HTTP and polls the Lease. The order of startup and shutdown matters:
+A standby only serves HTTP and waits for the Lease (`runtime/takeover.py`). The order of startup and shutdown
+matters:
 
 - The leader starts its tasks before kopf, because on exit kopf cancels every task created after its start.
 - kopf installs its own SIGTERM handler. The operator restores its handler as soon as kopf is ready.
@@ -50,6 +51,7 @@ from redoubt_operator.runtime.leader_election import Election
 from redoubt_operator.runtime.namespaces import Namespaces
 from redoubt_operator.runtime.reconciler import Reconciler
 from redoubt_operator.runtime.settings import RESYNC_JITTER, RESYNC_S, Settings, read_settings
+from redoubt_operator.runtime.takeover import Takeover
 from redoubt_operator.runtime.user_controller import UserController
 from redoubt_operator.runtime.workqueue import Workqueue
 from redoubt_operator.servers.connections import ConnectionPool
@@ -111,7 +113,8 @@ async def run(settings: Settings, on_boundary: Boundary | None = None) -> int:
             "Waiting to acquire the leader Lease",
             extra={"identity": settings.identity, "namespace": settings.namespace},
         )
-        if await _unless_stopped(election.acquire(), stop):
+        takeover = Takeover(settings, kube, election)
+        if await _unless_stopped(takeover.run(), stop):
             metrics.leader.set(1)
             if settings.watch_nodes and not await _may_watch_nodes(kube):
                 settings = replace(settings, watch_nodes=False)
@@ -120,7 +123,10 @@ async def run(settings: Settings, on_boundary: Boundary | None = None) -> int:
                     kube, settings.namespace, settings.identity, DEFAULT_BACKUP_IMAGE
                 )
                 settings = replace(settings, backup_image=image)
-            await Leadership(settings, kube, election, metrics, console_server, on_boundary).run(stop)
+            leadership = Leadership(
+                settings, kube, election, metrics, console_server, on_boundary, takeover.silent_uids
+            )
+            await leadership.run(stop)
     finally:
         await election.release()
         if console is not None:
@@ -169,13 +175,14 @@ class Leadership:
         metrics: Metrics,
         console_server: ConsoleServer,
         on_boundary: Boundary | None = None,
+        silent_uids: Collection[str] = (),
     ) -> None:
         self._settings = settings
         self._kube = kube
         self._election = election
         self._queue = Workqueue(self._reconcile, settings.workers)
         metrics.watch_queue(lambda: self._queue.depth, lambda: self._queue.working)
-        self._pool = ConnectionPool(self._connection_closed, self._notified)
+        self._pool = ConnectionPool(self._connection_closed, self._notified, silent_uids)
         self._waiting: set[asyncio.Task[None]] = set()
         self._monitor = Monitor(
             metrics, self._queue.add, first_seen=self._queue.add_routine, waiting=lambda: self._queue.depth

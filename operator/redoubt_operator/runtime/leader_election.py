@@ -81,6 +81,10 @@ class Candidate:
             return Step.ACQUIRE
         return Step.WAIT
 
+    def is_holder_late(self, read_at_s: float) -> bool:
+        """Return whether the last read found a record that was unchanged for half of its duration."""
+        return bool(self._seen.holder) and read_at_s >= self._seen_at_s + self._seen.duration_s / 2
+
     def acquired(self, record: Record, now: str) -> Record:
         """Return the record that acquires the Lease."""
         return replace(
@@ -125,6 +129,11 @@ class Election:
     def holder(self) -> str:
         """The last observed holder of the Lease, or an empty string."""
         return self._record.holder
+
+    @property
+    def is_holder_late(self) -> bool:
+        """Whether the holder has missed renewals, so that a takeover is likely."""
+        return self._candidate.is_holder_late(self._answered_at_s)
 
     @property
     def installation(self) -> str:

@@ -273,15 +273,18 @@ class ConnectionPool:
     """The open connections by Pod uid.
 
     Calls `on_closed` with the uid when a server closes its connection, and `on_notice` when a server reports
-    a change or answers again.
+    a change or answers again. `overdue_uids` are the servers that have already missed a deadline.
     """
 
     def __init__(
-        self, on_closed: Callable[[str], None], on_notice: Callable[[str], None] = lambda uid: None
+        self,
+        on_closed: Callable[[str], None],
+        on_notice: Callable[[str], None] = lambda uid: None,
+        overdue_uids: Iterable[str] = (),
     ) -> None:
         self._on_notice = on_notice
         # The servers that have missed a deadline, each with its latest attempt to reconnect.
-        self._overdue: dict[str, asyncio.Task[None] | None] = {}
+        self._overdue: dict[str, asyncio.Task[None] | None] = dict.fromkeys(overdue_uids)
         self._on_closed = on_closed
         self._connections: dict[str, ServerConnection] = {}
         self._connecting: dict[str, asyncio.Lock] = {}

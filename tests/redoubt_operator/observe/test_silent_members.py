@@ -55,3 +55,16 @@ def test_an_overdue_member_is_not_awaited_until_it_answers_again(was_connected: 
             pool.close()
 
     run(scenario())
+
+
+@pytest.mark.parametrize("has_returned", [False, True])
+def test_a_member_that_a_standby_found_silent_is_overdue_from_the_start(has_returned: bool) -> None:
+    async def scenario() -> None:
+        pool = ConnectionPool(lambda _: None, overdue_uids=["uid"])
+        async with server() as fake:
+            fake.silent_from = None if has_returned else "AUTH"
+            assert [await answers(pool, fake) for _ in range(3)] == [has_returned] * 3
+            assert fake.connections == 1
+            pool.close()
+
+    run(scenario())
