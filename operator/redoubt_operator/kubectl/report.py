@@ -23,6 +23,7 @@ from typing import Any, Final
 import yaml
 from rich.text import Text
 
+from redoubt.statistics.slowlog import SECRET_DIRECTIVES
 from redoubt_operator.kube.client import Kube
 from redoubt_operator.kube.errors import ApiError
 from redoubt_operator.kube.resources import BUDGETS, CLAIMS, CONFIG_MAPS, PODS, SERVICES, Json
@@ -48,6 +49,8 @@ LOG_LINES: Final = 5000  # Per container.
 REMOVED: Final = "(removed)"
 NOT_READ: Final = "not-read.txt"
 PASSWORD: Final = re.compile(r"(?<!\S)[><#!]\S+")  # Matches passwords and digests in ACL rules.
+SECRET_NAMES: Final = [name.decode() for name in SECRET_DIRECTIVES]
+SECRET_LINE: Final = re.compile(rf"^({'|'.join(SECRET_NAMES)}) .*", re.MULTILINE | re.IGNORECASE)
 REPEATED: Final = "kubectl.kubernetes.io/last-applied-configuration"
 
 
@@ -115,7 +118,7 @@ def write_archive(files: Mapping[str, str], folder: str, path: Path) -> None:
 
 
 def without_secrets(value: Any) -> Any:
-    """Return a manifest without environment values and without the passwords in ACL rules."""
+    """Return a manifest without environment values, secret directives and the passwords in ACL rules."""
     match value:
         case {"acl": [*rules], **others}:
             shown = [PASSWORD.sub(REMOVED, str(rule)) for rule in rules]
@@ -125,12 +128,15 @@ def without_secrets(value: Any) -> Any:
             return {"env": shown, **without_secrets(others)}
         case dict():
             kept = {name: one for name, one in value.items() if name not in (REPEATED, "managedFields")}
+            kept |= {name: REMOVED for name in kept if name.lower() in SECRET_NAMES}
             return {
                 name: _json_without_secrets(one) if name in STORED_SPECS else without_secrets(one)
                 for name, one in kept.items()
             }
         case list():
             return [without_secrets(one) for one in value]
+        case str():
+            return SECRET_LINE.sub(rf"\1 {REMOVED}", value)
     return value
 
 

@@ -50,10 +50,11 @@ async def restart(
 
 
 def _obstacle(manifest: Json) -> str:
-    phase = (manifest.get("status") or {}).get("phase")
+    status = manifest.get("status") or {}
+    phase, reasons = status.get("phase"), [one["reason"] for one in status.get("blockers") or ()]
     if (manifest["metadata"].get("annotations") or {}).get(ANNOTATION_PAUSED) == "true":
         return "reconciliation is paused. Run `kubectl redoubt resume`"
-    if phase == "Invalid":
+    if phase == "Invalid" or BlockerReason.INVALID_SPEC in reasons:
         return "the spec is invalid. Run `kubectl redoubt why`"
     if phase in ("Hibernating", "Hibernated"):
         return "the cluster is hibernated, and gets new Pods when it resumes"

@@ -93,3 +93,14 @@ def test_only_possible_secrets_are_removed_from_a_manifest() -> None:
         "containers": [{"env": [{"name": "TOKEN", "value": "(removed)"}, {"name": "IP", "valueFrom": {}}]}],
         "users": [{"acl": ["on", "(removed)", "~a>b", "(removed)"], "name": "app"}],
     }
+
+
+@pytest.mark.parametrize("name", ["site-password", "primaryauth", "tls-key-file-pass"])
+def test_a_secret_directive_is_removed_from_the_spec_and_from_redis_conf(name: str) -> None:
+    def manifest(value: str) -> dict:
+        return {
+            "config": {name: value, "hz": "20"},
+            "data": {"redis.conf": f"hz 20\n{name} {value}\nport 1\n"},
+        }
+
+    assert without_secrets(manifest("two words")) == manifest("(removed)")

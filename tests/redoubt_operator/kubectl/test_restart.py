@@ -67,3 +67,15 @@ def test_a_paused_cluster_is_not_changed() -> None:
     world.annotate(paused="true")
     outcome, _ = restarted(world)
     assert not outcome.is_success and outcome.text.startswith("cannot restart demo: reconciliation is paused")
+
+
+def test_an_invalid_spec_is_refused_in_a_degraded_cluster_too() -> None:
+    api = FakeApi()
+    api.put(PATH, {"spec": {}, "status": {"phase": "Degraded", "blockers": [{"reason": "InvalidSpec"}]}})
+
+    async def scenario() -> Outcome:
+        async with serve(api) as kube:
+            return await restart(kube, "default", "demo", None, lambda line: None)
+
+    assert run(scenario()).text.startswith("cannot restart demo: the spec is invalid")
+    assert api.writes == []
