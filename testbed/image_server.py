@@ -65,7 +65,16 @@ def _apply_layer(file: IO[bytes], root: Path) -> None:
                 hidden = path.with_name(path.name.removeprefix(WHITEOUT))
                 run("rm", "-rf", *(path.parent.glob("*") if path.name == OPAQUE else [hidden]))
         files = [one for one in layer if not Path(one.name).name.startswith(WHITEOUT)]
-        layer.extractall(root, files, filter="tar")
+        # Debian 12's Python has no extraction filters, and Python 3.14's default refuses absolute links.
+        layer.extraction_filter = getattr(tarfile, "tar_filter", None)
+        layer.extractall(root, (_inside(root, one) for one in files))
+
+
+def _inside(root: Path, entry: tarfile.TarInfo) -> tarfile.TarInfo:
+    """Return the entry, unless its path leaves the root, as through an absolute link of an earlier entry."""
+    if not (root / entry.name).resolve().is_relative_to(root):
+        raise RuntimeError(f"{entry.name} leads outside the image")
+    return entry
 
 
 def _write_launcher(directory: Path, config: dict[str, Any]) -> Path:
