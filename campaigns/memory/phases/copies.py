@@ -21,6 +21,7 @@ SMALL_BACKLOG_BYTES: Final = 16 * 1024
 MISSED_BYTES: Final = 4 << 20
 STARTING: Final = "Redoubt is starting"
 DIVERGED: Final = "Saved the diverged dataset"
+UNIDENTIFIED: Final = "Refusing a full sync until master"
 FROZEN_S: Final = (1.0, 2.5)
 
 
@@ -39,7 +40,7 @@ def new_replica(round: Round) -> None:
     round.fill()
     syncs = round.shard.master.counter("sync_full")
     round.shard.replace_replica()
-    _write_during_sync(round, syncs)
+    _write_during_sync(round, syncs, is_new=True)
 
 
 def stale_replica(round: Round) -> None:
@@ -133,14 +134,13 @@ def _has_finished(member: Member, command: str) -> bool:
     return persistence["aof_rewrite_in_progress"] == persistence["aof_rewrite_scheduled"] == "0"
 
 
-def _write_during_sync(round: Round, syncs_before: int) -> None:
+def _write_during_sync(round: Round, syncs_before: int, *, is_new: bool = False) -> None:
     """Write until the replica is in sync, which may take only one full sync."""
     replica = round.shard.replica
 
     def is_in_sync() -> bool:
         syncs = round.shard.master.counter("sync_full") - syncs_before
-        # A former master declines the first offer, saves its dataset, and asks again.
-        if syncs > 1 and syncs > 1 + replica.log().rpartition(STARTING)[2].count(DIVERGED):
+        if syncs > 1 and syncs > 1 + declined_offers(replica.log(), is_new=is_new):
             raise Violation(f"the replica needs {syncs} full syncs instead of one")
         return round.shard.is_replica_linked()
 
@@ -148,6 +148,16 @@ def _write_during_sync(round: Round, syncs_before: int) -> None:
     round.data.overwrite_for(1.0)
     round.shard.wait_for_replica()
     is_in_sync()
+
+
+def declined_offers(log: str, *, is_new: bool) -> int:
+    """Count the full syncs that a replica may decline before it reads any data. The master counts them too.
+
+    A former master first saves its dataset. A new member's first offer can arrive before the PONG that
+    identifies its master.
+    """
+    since_start = log.rpartition(STARTING)[2]
+    return since_start.count(DIVERGED) + (is_new and UNIDENTIFIED in since_start)
 
 
 def _migrate(data: Dataset, source: Shard, target: Shard, last_slot: int) -> None:
