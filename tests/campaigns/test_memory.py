@@ -17,6 +17,7 @@ from campaigns.memory.campaign import Options, run_round
 from campaigns.memory.checks import check_contents
 from campaigns.memory.drift import SteadyShard
 from campaigns.memory.phases.clients import read_at_once
+from campaigns.memory.phases.copies import STARTING, UNIDENTIFIED, declined_offers
 from campaigns.memory.round import Round
 from campaigns.memory.trend import DESCRIPTORS, RSS, trends
 from campaigns.memory.values import MIXTURE, JsonDocuments, Strings
@@ -160,3 +161,10 @@ def test_a_cgroup_of_version_2_uses_its_own_files(tmp_path: Path) -> None:
     group = Cgroup(tmp_path, 1000)
     (group.path / "memory.events").write_text("max 7\noom 3\noom_kill 2\noom_group_kill 0\n")
     assert ((group.path / "memory.max").read_text(), group.oom_kills()) == ("1000", 2)
+
+
+def test_only_a_new_replica_may_decline_an_offer_of_an_unidentified_master_and_only_once() -> None:
+    log = "\n".join([STARTING, UNIDENTIFIED, UNIDENTIFIED])
+    assert declined_offers(log, is_new=True) == 1
+    assert declined_offers(log, is_new=False) == 0
+    assert declined_offers(f"{log}\n{STARTING}", is_new=True) == 0
