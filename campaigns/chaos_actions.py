@@ -8,6 +8,7 @@ switch the persistence mode, and rotate passwords and certificates.
 from __future__ import annotations
 
 import secrets
+import ssl
 import time
 from collections.abc import Callable, Mapping
 from contextlib import suppress
@@ -22,6 +23,7 @@ from campaigns.chaos_options import ChaosOptions
 from campaigns.injector import Injector, try_inject
 from campaigns.spec_mistakes import text_fields
 from campaigns.truth.recorder import Recorder
+from campaigns.workloads.operations import TIMEOUT_S
 from devcluster import commits
 from devcluster.deployment import OPERATOR_NAMESPACE, THREE_SHARDS, Deployment
 from devcluster.faults import Fault
@@ -326,8 +328,26 @@ class ChaosActions:
         return "written"
 
     def _renew_certificate(self) -> str:
+        """Delete the TLS Secret. The round ends only when every member presents the new certificate.
+
+        The kubelet and the server's reload take up to three minutes, during which TLSApplied is rightly
+        false. The goal does not read that condition, so the truth check can still find it wrong.
+        """
         name = f"{self._deployment.name}-tls"
         before = self._deployment.read_secret(name)["tls.crt"]
         self._deployment.delete_secret(name)
-        self.goals.append(lambda: self._deployment.read_secret(name)["tls.crt"] != before)
+
+        def is_rotated() -> bool:
+            stored = self._deployment.read_secret(name)["tls.crt"]
+            return stored != before and self._is_presented(stored.decode())
+
+        self.goals.append(is_rotated)
         return "the Secret deleted"
+
+    def _is_presented(self, certificate: str) -> bool:
+        """Return whether every member presents this PEM certificate. Raise OSError if a handshake fails."""
+        wanted = ssl.PEM_cert_to_DER_cert(certificate)
+        return all(
+            ssl.PEM_cert_to_DER_cert(ssl.get_server_certificate(address, timeout=TIMEOUT_S)) == wanted
+            for address in self._deployment.addresses()
+        )

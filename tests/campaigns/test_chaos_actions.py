@@ -1,7 +1,12 @@
-"""The seed alone selects the chaos actions, and every fault is reverted even after an interruption."""
+"""The seed alone selects the chaos actions, and every fault is reverted even after an interruption.
+
+A certificate rotation lasts until the members have finished it.
+"""
 
 from __future__ import annotations
 
+import base64
+import ssl
 from collections.abc import Callable
 from random import Random
 from typing import Any
@@ -195,3 +200,40 @@ def test_the_archive_pod_is_among_the_victims_of_a_cluster_with_an_archive() -> 
     assert {"a killed archiver", "a deleted archiver", "a frozen archiver"} <= set(drawn)
     drawn["a frozen archiver"].do()
     assert in_force == [{"frozen chaos-archive"}] and not platform.in_force
+
+
+class TlsPlatform(FakePlatform):
+    """A platform whose TLS Secret and members each have their own certificate, in DER encoding."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.stored = b"old"
+        self.presented = {f"127.0.0.{number}": b"old" for number in (1, 2, 3)}
+
+    def read(self, path: str) -> dict[str, Any]:
+        if path.endswith("/secrets/chaos-tls"):
+            return {"data": {"tls.crt": base64.b64encode(ssl.DER_cert_to_PEM_cert(self.stored).encode())}}
+        pods = [{"metadata": {}, "status": {"podIP": ip}} for ip in self.presented]
+        return super().read(path) | {"items": pods}
+
+    def handshake(self, address: tuple[str, int], timeout: float) -> str:
+        return ssl.DER_cert_to_PEM_cert(self.presented[address[0]])
+
+
+def test_a_certificate_rotation_lasts_until_every_member_presents_the_new_certificate(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    platform = TlsPlatform()
+    monkeypatch.setattr(ssl, "get_server_certificate", platform.handshake)
+    actions = actions_on(platform)
+    do(actions, "a certificate rotation")
+
+    def is_finished() -> bool:
+        return all(is_reached() for is_reached in actions.goals)
+
+    assert not is_finished()
+    platform.stored = b"new"
+    for ip in platform.presented:
+        assert not is_finished()
+        platform.presented[ip] = b"new"
+    assert is_finished()
