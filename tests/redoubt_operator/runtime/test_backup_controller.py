@@ -169,6 +169,21 @@ def test_trouble_that_stays_ends_the_backup_at_once() -> None:
     assert (over.status["phase"], over.status["reason"]) == ("Failed", "StoreForbidden")
 
 
+@pytest.mark.parametrize(
+    ("spec", "source", "reason"),
+    [({"store": {}}, READY, "InvalidSpec"), ({}, replace(READY, uid="copy", is_copy=True), "BackupExists")],
+)
+def test_a_backup_that_fails_without_a_pod_gets_one_event(
+    spec: dict[str, Any], source: Source, reason: str
+) -> None:
+    resource = backup(**spec)
+    resource["metadata"]["labels"] = {"redoubt.dev/schedule": "nightly"}
+    failed = step(resource, source=source)
+    assert failed.create is None and condition(failed.status, "Stalled") == ("True", reason)
+    assert failed.event == ("Warning", "BackupFailed", f"{reason}: {failed.status['message']}")
+    assert step(resource | {"status": failed.status}, source=source).event is None
+
+
 def test_an_operator_that_ended_between_pod_and_status_finds_its_pod() -> None:
     found = step(backup({"phase": "Pending", "attempts": 0}), RUNNING)
     assert found.create is None and (found.status["phase"], found.status["attempts"]) == ("Running", 1)

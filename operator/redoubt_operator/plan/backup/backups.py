@@ -89,10 +89,10 @@ def next_step(
                 "This backup belongs to the original of this restored cluster, so it does not run again."
             )
             copied = JobStatus(Phase.FAILED, reason="BackupExists", message=message)
-            return Step(_status(resource, copied, spec, {}, now_s))
+            return _failed_step(resource, journal, copied, spec, now_s)
     if isinstance(spec, InvalidSpec):
         wrong = JobStatus(Phase.FAILED, reason="InvalidSpec", message="; ".join(spec.messages))
-        return Step(_status(resource, wrong, spec, {}, now_s))
+        return _failed_step(resource, journal, wrong, spec, now_s)
     if work is not None and work.owner_uid != meta["uid"]:
         message = (
             f"Pod {work.name} already exists and does not belong to this backup. Delete that Pod, or rename "
@@ -136,6 +136,14 @@ def refused_step(
     status = _status(resource, replace(journal, retry_at_s=now_s + pause_s), spec, {}, now_s)
     is_repeated = (resource.get("status") or {}).get("reason") == POD_REFUSED
     return Step(status, event=None if is_repeated else ("Warning", POD_REFUSED, journal.message))
+
+
+def _failed_step(
+    resource: Manifest, before: JobStatus, failed: JobStatus, spec: BackupSpec | InvalidSpec, now_s: float
+) -> Step:
+    """Return the step that fails a backup without running a Pod."""
+    status = _status(resource, failed, spec, {}, now_s)
+    return Step(status, event=_event(before, failed, status))
 
 
 def _event(before: JobStatus, after: JobStatus, status: Mapping[str, Any]) -> tuple[str, str, str] | None:
