@@ -49,6 +49,8 @@ class Options(ConnectionOptions):
 
     is_password_given: bool = False  # On the command line, where other users can see it.
     asks_password: bool = False
+    uri_word: str = ""  # The word in redis://word@host.
+    named_user: str = ""  # The value of --user.
     no_auth_warning: bool = False
     output_format: OutputFormat = OutputFormat.FORMATTED
     delimiter: bytes = b"\n"
@@ -204,6 +206,7 @@ def parse(arguments: list[str]) -> Options:
             raise UsageError(f"Unrecognized option or bad number of args for: '{word}'")
         apply_option(options, row, arguments[position - 1])
     check(options)
+    resolve_uri_word(options)
     if not options.protocol and options.output_format in (OutputFormat.JSON, OutputFormat.QUOTED_JSON):
         options.protocol = 3  # RESP3 maps become JSON objects.
     return options
@@ -230,6 +233,8 @@ def apply_option(options: Options, row: Row, value: str) -> None:
             raise UsageError(f"Invalid value for {row.name}: '{value}'") from None
         setattr(options, row.attribute, read)
         options.is_password_given |= row.attribute == "password"
+        if row.attribute == "user":
+            options.named_user = value
 
 
 def apply_uri(options: Options, uri: str) -> None:
@@ -249,6 +254,18 @@ def apply_uri(options: Options, uri: str) -> None:
     options.user = unquote(parts.username or "") or options.user
     if parts.password is not None:
         options.password = unquote(parts.password)
+        options.is_password_given = True
+    elif parts.username:
+        options.uri_word = unquote(parts.username)
+
+
+def resolve_uri_word(options: Options) -> None:
+    """Use the word in redis://word@host as the password, as redis-cli does, unless there is another password.
+
+    With another password, the word stays the user name, because released versions log in that way.
+    """
+    if options.uri_word and not (options.password or options.is_password_given or options.asks_password):
+        options.user, options.password = options.named_user, options.uri_word
         options.is_password_given = True
 
 

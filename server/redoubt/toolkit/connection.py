@@ -1,7 +1,8 @@
 """A blocking connection to one server, built on the server's own RESP codec.
 
-A Client remembers its credentials, database and protocol, and restores them when it reconnects. With the
-`cluster` option it follows redirections. A tool that talks to several nodes uses one Client for each.
+A Client remembers its credentials, database, protocol and settings, and restores them when it reconnects.
+With the `cluster` option it follows redirections. A tool that talks to several nodes uses one Client for
+each.
 
 Source: the redis-cli page of the Redis documentation, and the cluster specification on MOVED and ASK.
 """
@@ -45,10 +46,14 @@ class Client:
         self.credentials = auth_command(options)
         self.database = options.database
         self.protocol = options.protocol
+        self.settings: dict[str, list[bytes]] = {}  # Further commands for each connection, by name.
+        self.required: set[str] = set()  # The names of the handshake commands that later commands rely on.
+        self.unrestored: list[str] = []  # The required commands that the current connection refused.
         self.socket: socket.socket | None = None
         self.decoder = ReplyDecoder()
         self.is_interactive = False  # An interactive client prints redirections.
         self.on_push: Callable[[Push], None] = lambda push: None
+        self.on_close: Callable[[], None] = lambda: None
 
     @property
     def address(self) -> str:
@@ -56,8 +61,9 @@ class Client:
         return self.options.socket_path or f"{self.host}:{self.port}"
 
     def connect(self) -> None:
-        """Connect, then send AUTH, SELECT and HELLO as needed. Refusals are only printed. Raises
-        LinkError.
+        """Connect and send the handshake. Raises LinkError.
+
+        A refusal is printed, as in redis-cli. `check_restored` fails if the refused command is required.
         """
         self.close()
         self.decoder = ReplyDecoder()
@@ -67,19 +73,37 @@ class Client:
         except OSError as error:
             reason = error.strerror or str(error)
             raise LinkError(f"Could not connect to Redis at {self.address}: {reason}") from None
-        handshake: list[tuple[str, list[bytes]]] = []
         if self.options.reserved:
             self.exchange([b"REDOUBT", b"RESERVE"])  # Other servers reply with a harmless error.
-        if self.credentials:
-            handshake.append(("AUTH", self.credentials))
-        if self.database:
-            handshake.append((f"SELECT {self.database}", [b"SELECT", b"%d" % self.database]))
-        if self.protocol == 3:
-            handshake.append(("HELLO 3", [b"HELLO", b"3"]))
-        for name, words in handshake:
+        self.unrestored = []
+        for name, words in self.handshake().items():
             reply = self.exchange(words)
-            if isinstance(reply, ErrorReply):
-                print(f"{name} failed: {reply.text.decode(errors='replace')}", file=sys.stderr)
+            if not isinstance(reply, ErrorReply):
+                self.required.add(name)
+                continue
+            shown = f"{name} {words[1].decode()}" if name in ("SELECT", "HELLO") else name
+            print(f"{shown} failed: {reply.text.decode(errors='replace')}", file=sys.stderr)
+            if name in self.required:
+                self.unrestored.append(name)
+
+    def handshake(self) -> dict[str, list[bytes]]:
+        """Return the commands that set up a new connection, by name and in order."""
+        commands: dict[str, list[bytes]] = {}
+        if self.credentials:
+            commands["AUTH"] = self.credentials
+        if self.database:
+            commands["SELECT"] = [b"SELECT", b"%d" % self.database]
+        if self.protocol == 3:
+            commands["HELLO"] = [b"HELLO", b"3"]
+        return commands | self.settings
+
+    def check_restored(self) -> None:
+        """Raise LinkError if the connection lacks state that an earlier connection had."""
+        if self.unrestored:
+            raise LinkError(
+                f"Error: Command not sent, because {self.address} refused to restore "
+                f"{', '.join(self.unrestored)}. Run the refused command with valid arguments, or run RESET."
+            )
 
     def dial(self) -> socket.socket:
         """Open the socket, with TLS if configured. Raises OSError."""
@@ -104,6 +128,7 @@ class Client:
         if self.socket is not None:
             self.socket.close()
             self.socket = None
+            self.on_close()
 
     def is_closed_by_server(self) -> bool:
         """Return whether the server has closed the connection since the last reply."""
@@ -192,8 +217,11 @@ class Client:
         self.send(words)
         return self.read_reply()
 
-    def execute(self, words: list[bytes]) -> Any:
-        """Run one command, following MOVED and ASK in cluster mode. Raises LinkError."""
+    def execute(self, words: list[bytes], starts_transaction: bool = False) -> Any:
+        """Run one command, following MOVED and ASK in cluster mode. Raises LinkError.
+
+        `starts_transaction` marks the first command after MULTI, so a redirection repeats the MULTI.
+        """
         reply = self.exchange(words)
         for _ in range(REDIRECTS_MAX):
             if not (self.options.cluster and isinstance(reply, ErrorReply)):
@@ -206,8 +234,13 @@ class Client:
             if self.is_interactive:
                 print(f"-> Redirected to slot [{rest[0].decode()}] located at {self.address}", flush=True)
             self.connect()
+            self.check_restored()
             if code == b"ASK":
                 self.exchange([b"ASKING"])
+            if starts_transaction and isinstance(refusal := self.exchange([b"MULTI"]), ErrorReply):
+                raise self.disconnect(
+                    f"{self.address} refused MULTI: {refusal.text.decode(errors='replace')}"
+                )
             reply = self.exchange(words)
         return reply
 

@@ -180,6 +180,29 @@ def test_a_command_may_have_words_that_look_like_options() -> None:
     assert options.words == ["ZADD", "z", "-1", "-p"]
 
 
+@pytest.mark.parametrize(
+    ("line", "variable", "login"),
+    [
+        ("-u redis://p%40ss@h", "", ("", "p@ss")),
+        ("--user bob -u redis://word@h", "", ("bob", "word")),
+        ("-u redis://word@h --user bob", "", ("bob", "word")),
+        ("-u redis://word@h -a secret", "", ("word", "secret")),
+        ("-a secret -u redis://word@h", "", ("word", "secret")),
+        ("-u redis://word@h", "secret", ("word", "secret")),
+        ("-u redis://word@h --askpass", "", ("word", "")),
+        ("-u redis://word:@h", "", ("word", "")),
+        ("-u redis://:secret@h", "", ("", "secret")),
+    ],
+)
+def test_a_single_word_in_a_uri_is_the_password_unless_there_is_another(
+    monkeypatch: pytest.MonkeyPatch, line: str, variable: str, login: tuple[str, str]
+) -> None:
+    monkeypatch.setenv("REDISCLI_AUTH", variable)
+    options = parse(line.split())
+    assert (options.user, options.password) == login
+    assert options.is_password_given or variable or options.asks_password
+
+
 def test_a_value_that_cannot_be_read_is_refused() -> None:
     for arguments in (["-p", "x"], ["-p", "70000"], ["-n", "x"], ["-i", "x"], ["-u", "redis://h:x"]):
         with pytest.raises(UsageError, match="Invalid"):

@@ -42,7 +42,7 @@ class Repl:
     def connect(self) -> None:
         """Connect and load the command docs. A failure is printed, and the next command retries."""
         try:
-            self.session.connect()
+            self.session.client.connect()
             self.session.load_docs()
         except LinkError as error:
             print(error, file=sys.stderr)
@@ -64,6 +64,7 @@ class Repl:
                 print("\x1b[H\x1b[2J", end="")
             case "connect", 2 if rest[1].isdigit():
                 self.session.client.host, self.session.client.port = rest[0], int(rest[1])
+                self.session.client.required.clear()  # Another server may need another login.
                 self.connect()
             case ":set", 1 if rest[0] in ("hints", "nohints"):
                 self.session.shows_hints = rest[0] == "hints"
