@@ -72,9 +72,12 @@ cdef inline void *move_to_mapping(void *block, size_t size, Resize resize) noexc
         moved = resize(block, size + extra)
         if moved == NULL:
             break
-        block = moved
+        # A gap in the heap may have served the request. The next attempt would then copy the extra pages too,
+        # which makes them real memory that no budget has granted.
+        block = resize(moved, size)
+        if block == NULL:
+            return moved
         if <size_t>block > <size_t>sbrk(0):
             break
         extra *= 8
-    moved = resize(block, size)
-    return block if moved == NULL else moved
+    return block

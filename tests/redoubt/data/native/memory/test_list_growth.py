@@ -2,6 +2,7 @@
 
 import ctypes
 import platform
+import resource
 
 import pytest
 from hypothesis import given, settings
@@ -54,6 +55,23 @@ def test_the_lists_of_long_values_are_mappings():
     row, stream = [harness.node.state.keyspaces[0].get(key) for key in (b"list", b"stream")]
     assert not any(map(is_in_heap, (row.chunks, row.counts, stream.packs, stream.node_ids)))
     assert is_in_heap(list(row.chunks))
+
+
+@packed_only
+@needs_system_allocator
+def test_a_list_leaves_a_heap_with_a_large_gap_without_touching_the_gap():
+    libc = ctypes.CDLL(None)
+    libc.malloc.restype, libc.free.argtypes = ctypes.c_size_t, [ctypes.c_size_t]
+    items = [None] * LONG
+    *gap, last = sorted(libc.malloc(1 << 20) for _ in range(100))
+    for block in gap:
+        libc.free(block)
+    assert is_in_heap(items)
+    faults = resource.getrusage(resource.RUSAGE_THREAD).ru_minflt
+    grown(items)
+    faults = resource.getrusage(resource.RUSAGE_THREAD).ru_minflt - faults
+    libc.free(last)
+    assert not is_in_heap(items) and faults * resource.getpagesize() < 4 << 20
 
 
 @packed_only
