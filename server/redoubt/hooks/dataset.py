@@ -94,6 +94,10 @@ class ScriptingHook:
         """Keep the Lua interpreters from growing by more than the process may."""
         raise AssertionError
 
+    def collect_garbage(self, gain_bytes_min: int) -> None:
+        """Free the garbage of the Lua interpreters if it may reach this size, unless a script is running."""
+        raise AssertionError
+
     def send_heartbeat(self) -> None:
         """Serve the cluster bus and the health port, if a running script has kept them waiting."""
         raise AssertionError

@@ -135,6 +135,7 @@ class Interpreter:
         self._keep_entry_points(entry)
 
     def _keep_entry_points(self, entry: Any) -> None:
+        self._globals: Any = entry[b"globals"]
         self._run: Any = entry[b"run"]
         self._run_with: Any = entry[b"run_with"]
         self._call: Any = entry[b"call"]
@@ -161,7 +162,7 @@ class Interpreter:
         self.runtime = self.table_from = self.pending = None
         self._run = self._run_with = self._call = self._more = self._compile = self._load_library = None
         self._status = self._error = self._double = self._big_number = self._verbatim = self._map = None
-        self._where = None
+        self._where = self._globals = None
 
     def _forget_exceptions(self) -> None:
         """Replace lupa's last exception with one that has no frames, because frames keep the state alive."""
@@ -315,8 +316,11 @@ class Interpreter:
         return int(self.runtime.get_memory_used(total=True) or 0)
 
     def collect_garbage(self) -> None:
-        """Free what earlier scripts have left. Call this only between scripts."""
+        """Free what earlier scripts have left, including their arguments. Call this only between scripts."""
+        self.runtime.set_max_memory(0)  # Even assigning nil can resize a table.
+        self._globals[b"KEYS"] = self._globals[b"ARGV"] = None
         self.runtime.gccollect()
+        self.runtime.set_max_memory(self.memory_max)
 
     def limit_memory(self, memory_max: int) -> None:
         """Set the memory limit in bytes. 0 means unlimited."""

@@ -64,10 +64,15 @@ class LuaState:
             is_resting = self.engine.run is None and self.engine.headroom_bytes != UNLIMITED_BYTES
             live_bytes = 0 if self._expects_garbage else self._resting_bytes
             if is_resting and self.current.memory_bytes() > live_bytes + WORKING_BYTES_MIN // 2:
-                self._expects_garbage = False
-                self.current.collect_garbage()
-                self._resting_bytes = self.current.memory_bytes()
+                self._collect(self.current)
             self._allow(self.current, 0)
+
+    def collect_garbage(self, gain_bytes_min: int) -> None:
+        """Collect unless the gain must be smaller. A function can drop data without the state growing."""
+        size_bytes = self.memory_bytes()
+        has_run = size_bytes != self._resting_bytes
+        if self.current is not None and self.engine.run is None and has_run and size_bytes >= gain_bytes_min:
+            self._collect(self.current)
 
     def expect_garbage(self) -> None:
         """Collect at the next chance, because removed functions may have kept much data alive."""
@@ -104,6 +109,11 @@ class LuaState:
         engine.headroom_bytes = max(state.memory.growth_room() - wanted_bytes, 0)
         self._allow(self.current, wanted_bytes if is_inside_lua else 0)
         return True
+
+    def _collect(self, interpreter: Interpreter) -> None:
+        self._expects_garbage = False
+        interpreter.collect_garbage()
+        self._resting_bytes = interpreter.memory_bytes()
 
     def _allow(self, interpreter: Interpreter, granted_bytes: int) -> None:
         configured = self.engine.state.config.lua_memory_limit

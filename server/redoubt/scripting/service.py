@@ -38,6 +38,10 @@ class Scripting(ScriptingHook):
         self.scripts.lua.limit_memory()
         self.libraries.lua.limit_memory()
 
+    def collect_garbage(self, gain_bytes_min: int) -> None:
+        self.scripts.lua.collect_garbage(gain_bytes_min)
+        self.libraries.lua.collect_garbage(gain_bytes_min)
+
     def send_heartbeat(self) -> None:
         self.engine.send_heartbeat()
 

@@ -112,6 +112,29 @@ def test_a_deleted_library_returns_its_memory() -> None:
     assert int(client.info("memory")["used_memory_vm_functions"]) < MIB
 
 
+@pytest.mark.parametrize("key_count", [0, 1])
+def test_the_arguments_of_a_script_do_not_stay_in_memory(key_count: int) -> None:
+    client = Harness("--memory-limit", "256mb").connect()
+    script = "return #(KEYS[1] or ARGV[1])"
+    assert client.ask("EVAL", script, key_count, bytes(4 * MIB)) == 4 * MIB
+    client.harness.advance(200)
+    assert int(client.info("memory")["used_memory_vm_eval"]) < MIB
+    assert client.ask("EVAL", script, key_count, "word") == 4
+
+
+def test_data_that_a_function_has_dropped_is_freed_when_memory_is_short() -> None:
+    harness = Harness()
+    client, memory = harness.connect(), limit_memory(harness, spare_bytes=30 * MIB)
+    keep = "function(_, args) kept = string.rep('x', args[1]) end"
+    client.ask("FUNCTION", "LOAD", f"#!lua name=cache\nlocal kept redis.register_function('keep', {keep})")
+    for size_bytes in (2 * MIB, 0):
+        assert client.ask("FCALL", "keep", 0, size_bytes) is None
+        harness.advance(200)
+    memory.base_bytes += 30 * MIB
+    harness.advance(200)
+    assert int(client.info("memory")["used_memory_vm_functions"]) < MIB
+
+
 def test_a_write_with_many_arguments_needs_room_for_its_tables() -> None:
     harness = Harness("--notify-keyspace-events", "Kz")  # With notifications, ZADD cannot run in portions.
     client, words = harness.connect(), [word for number in range(50_000) for word in (1, b"%020d" % number)]

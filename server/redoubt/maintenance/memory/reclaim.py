@@ -2,7 +2,7 @@
 
 The cheapest step comes first:
 
-1. Finish freeing deleted data and dropped indexes, and return the pages that hold nothing.
+1. Finish freeing deleted data, dropped indexes and Lua's garbage, and return the pages that hold nothing.
 2. Compact the heap, if its gaps are worth a walk over all data.
 3. Return the pages that the compaction has emptied.
 4. While writers wait, free the rows of removed vectors. These no longer count as data, and the graph builder
@@ -56,6 +56,7 @@ class Reclaim:
         return has_more
 
     def _all_steps(self) -> Iterator[None]:
+        self.state.scripting.collect_garbage(self.gain_bytes_min)
         while self.is_urgent and self.state.search.free_step():
             yield
         yield from release_steps(self.state, self.clock_us)

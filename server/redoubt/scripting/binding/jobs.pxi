@@ -79,4 +79,10 @@ cdef void reference_job(lua_State *L, void *data) noexcept nogil:
 
 
 cdef void collect_job(lua_State *L, void *data) noexcept nogil:
+    """Free what earlier scripts have left, including the last KEYS and ARGV. Each script gets new ones."""
+    cdef Names *names = &sandbox_of(L).names
+    lua_pushnil(L)
+    store_interned(L, LUA_GLOBALSINDEX, names.argv)
+    lua_pushnil(L)
+    store_interned(L, LUA_GLOBALSINDEX, names.keys)
     lua_gc(L, LUA_GCCOLLECT, 0)

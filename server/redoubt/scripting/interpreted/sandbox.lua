@@ -486,7 +486,7 @@ local function finish_safely(ok, value)
   return all(raw_pcall(finish, ok, value))
 end
 
-local entry = {}
+local entry = {globals = globals}
 
 function entry.run(f, key_count, ...)
   if key_count == 0 and select("#", ...) == 0 then
