@@ -202,6 +202,10 @@ class MemoryBudget:
         """Return whether the process can allocate this much without a kill becoming imminent."""
         return True
 
+    def can_continue_replay(self) -> bool:
+        """Return whether a replica has room for the next write of its master's transaction."""
+        return True
+
     def can_begin_unit(self) -> bool:
         """Return whether a small unit that begins to write now has the room to finish."""
         return True

@@ -210,9 +210,21 @@ class Applier:
             bulk_bytes_max = self.state.config.stored_bulk_len
             for command in transaction.commands(self.session.parser.recorded(), bulk_bytes_max):
                 if not self.failure:
-                    self.state.memory.before_replay(request_bytes(command))
-                    self._run(command)
+                    self._run_queued(command)
         self.state.dispatcher.end_unit()
+
+    def _run_queued(self, argv: list[bytes]) -> None:
+        """Run one command of a transaction, which can neither wait for memory nor be undone.
+
+        The master stops a transaction by its own memory, and this server may have less. A full sync then
+        costs less than a kill.
+        """
+        memory = self.state.memory
+        memory.before_replay(request_bytes(argv))
+        if memory.is_critical and _adds_data(argv) and not memory.can_continue_replay():
+            self._note_failure(argv, ErrorReply(memory.refusal("the transaction").text))
+        else:
+            self._run(argv)
 
     def _note_failure(self, argv: list[bytes], reply: ErrorReply) -> None:
         """Count a replicated command that failed, and stop the stream unless the failure is harmless."""

@@ -10,6 +10,7 @@ from redoubt.resp.replies import OK, encode_command
 from tests.redoubt.harness import Harness
 from tests.redoubt.maintenance.test_governor import (
     LEVELS,
+    LIMIT,
     Holder,
     field,
     govern,
@@ -17,7 +18,7 @@ from tests.redoubt.maintenance.test_governor import (
     stalled_reader,
     write,
 )
-from tests.redoubt.replication.network import pair
+from tests.redoubt.replication.network import dataset, pair
 from tests.redoubt.traced_memory import LIMIT_BYTES, budget_of, names_the_limit
 
 EVENTS = [b"%05d" % number * 2000 for number in range(200)]
@@ -196,6 +197,32 @@ def test_a_fuller_replica_applies_a_stopped_script_and_its_cleanup_without_a_pas
     network.run(100)
     assert replica.connect().ask("DBSIZE") == client.ask("DBSIZE") and len(releases) < 40
     assert not replica.node.state.replication.link.session.is_paused
+
+
+def test_a_replica_abandons_a_transaction_that_would_get_it_killed_and_syncs_again():
+    network, master, replica = pair("--maxmemory", "8mb")
+    govern(master)
+    govern(replica).fixed = 2 * LEVELS.margin
+    client, script = master.connect(), "for i = 1, 9000 do redis.call('HSET', 'h', i, ARGV[1]) end"
+    client.ask("SET", "kept", 1)
+    assert STOPPED in client.ask("EVAL", script, 0, EVENTS[0]).text
+    client.ask("DEL", "h")
+    network.run(50)
+    assert replica.node.state.memory.peak_bytes < LIMIT
+    reason = replica.connect().info("replication")["replica_out_of_sync_reason"]
+    assert reason.startswith("HSET failed: OOM the transaction does not fit")
+    network.run(3000)
+    assert dataset(replica) == dataset(master) and client.ask("WAIT", 1, 0) == 1
+
+
+def test_a_replica_finishes_a_small_transaction_that_crosses_the_level_where_it_stops_reading():
+    network, master, replica = pair("--maxmemory", "8mb")
+    process, client = govern(replica), master.connect()
+    assert client.ask("EVAL", "for i = 1, 15 do redis.call('SET', i, ARGV[1]) end", 0, EVENTS[0]) is None
+    leave(process, LEVELS.critical, 50_000)
+    network.settle()
+    assert replica.node.state.memory.is_critical
+    assert dataset(replica) == dataset(master) and client.info("stats")["sync_full"] == "1"
 
 
 def test_an_allow_oom_script_can_delete_the_keys_of_a_stopped_script():

@@ -142,6 +142,9 @@ class Budget(MemoryBudget):
         taken_max = self.levels.critical + self.grace_bytes - size_bytes
         return not self.limit_bytes or self._shrink_to(taken_max, True, 0)
 
+    def can_continue_replay(self) -> bool:
+        return not self.limit_bytes or self._shrink_to(self.levels.replay + self.grace_bytes, True, 0)
+
     def can_begin_unit(self) -> bool:
         if not self.limit_bytes or self.unit.has_written:
             return True
