@@ -18,6 +18,9 @@ from tests.redoubt.large_values import run
 from tests.redoubt.twins import needs_kernels, needs_system_allocator, twin_of
 
 LONG = 1 << 15
+LIBC = ctypes.CDLL(None)
+LIBC.malloc.restype = LIBC.sbrk.restype = ctypes.c_size_t
+LIBC.free.argtypes = [ctypes.c_size_t]
 packed_only = pytest.mark.skipif(
     not PACKED or platform.libc_ver()[0] != "glibc", reason="only the packed form can move a list, in glibc"
 )
@@ -25,16 +28,22 @@ packed_only = pytest.mark.skipif(
 
 def is_in_heap(items):
     """Return whether a list's items or an index's rows are in the heap. The fourth word points to them."""
-    sbrk = ctypes.CDLL(None).sbrk
-    sbrk.restype = ctypes.c_size_t
     address = ctypes.c_size_t.from_address(id(items) + 3 * ctypes.sizeof(ctypes.c_void_p)).value
-    return address < sbrk(ctypes.c_ssize_t(0))
+    return address < LIBC.sbrk(ctypes.c_ssize_t(0))
 
 
 @pytest.fixture(autouse=True)
 def roomy_heap():
-    """Raise glibc's mmap threshold by freeing one large block, so that the heap behaves as in a server."""
+    """Raise glibc's mmap threshold by freeing one large block, so that the heap behaves as in a server.
+
+    Also empty this thread's cache of small blocks. It can hold blocks from the arena of another thread, such
+    as xdist's receiver, and a block that grows from one of those never enters the heap.
+    """
     bytes(8 << 20)
+    cached = [LIBC.malloc(size) for size in range(512, 1040, 16) for _ in range(16)]
+    yield
+    for block in cached:
+        LIBC.free(block)
 
 
 def test_a_list_keeps_its_items_through_growing_and_shrinking():
@@ -60,17 +69,15 @@ def test_the_lists_of_long_values_are_mappings():
 @packed_only
 @needs_system_allocator
 def test_a_list_leaves_a_heap_with_a_large_gap_without_touching_the_gap():
-    libc = ctypes.CDLL(None)
-    libc.malloc.restype, libc.free.argtypes = ctypes.c_size_t, [ctypes.c_size_t]
     items = [None] * LONG
-    *gap, last = sorted(libc.malloc(1 << 20) for _ in range(100))
+    *gap, last = sorted(LIBC.malloc(1 << 20) for _ in range(100))
     for block in gap:
-        libc.free(block)
+        LIBC.free(block)
     assert is_in_heap(items)
     faults = resource.getrusage(resource.RUSAGE_THREAD).ru_minflt
     grown(items)
     faults = resource.getrusage(resource.RUSAGE_THREAD).ru_minflt - faults
-    libc.free(last)
+    LIBC.free(last)
     assert not is_in_heap(items) and faults * resource.getpagesize() < 4 << 20
 
 
