@@ -16,6 +16,7 @@ from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.condition_type import Condition
 from redoubt_operator.model.conditions import Hibernated, Ready, Reconciling
 from redoubt_operator.model.timestamps import rfc3339
+from redoubt_operator.plan.config.directive_values import is_applied
 from redoubt_operator.plan.config.live_config import Difference
 from redoubt_operator.plan.core.conditions import previous_condition
 from redoubt_operator.plan.core.draft import WAITING_S, Blocker, Draft, pod_deletion
@@ -185,7 +186,7 @@ def _missing_persistence(spec: ClusterSpec) -> str:
         return "spec.storage is not set"
     if spec.persistence_mode is PersistenceMode.NONE:
         return "spec.persistence.mode is none"
-    has_snapshots = directives.directives(spec).get("save") != ""
+    has_snapshots = not is_applied("save", directives.directives(spec)["save"], "")
     if spec.persistence_mode is PersistenceMode.RDB and not has_snapshots:
         return "spec.config.save is empty, which disables the snapshot at shutdown"
     return ""

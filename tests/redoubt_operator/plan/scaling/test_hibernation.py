@@ -103,6 +103,15 @@ def test_hibernation_is_blocked_if_it_would_lose_data(spec: dict[str, Any], lack
     world.converge()
 
 
+@pytest.mark.parametrize("save", [" ", '""'])
+def test_other_spellings_of_no_save_points_also_block_hibernation(save: str) -> None:
+    world = running({**VOLUMES, "config": {"save": ""}})
+    before = set(world.hosts)
+    world.edit(config={"save": save})
+    hibernate(world)
+    assert set(world.hosts) == before and "CannotHibernate" in blockers(world)
+
+
 def test_a_log_alone_is_persistence_enough() -> None:
     world = running({**VOLUMES, "persistence": {"mode": "aof"}, "config": {"save": ""}})
     hibernate(world)
