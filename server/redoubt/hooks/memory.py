@@ -55,10 +55,13 @@ class AtomicUnit:
         self.was_refused = False
         # The error that has ended the unit.
         self.failure: ErrorReply | None = None
+        # The real memory at which a replica abandons the unit. 0 until a kill is imminent.
+        self.replay_bytes_max = 0
 
     def end(self) -> None:
         self.is_running = self.has_written = self.began_full = False
         self.failure = None
+        self.replay_bytes_max = 0
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
@@ -203,7 +206,7 @@ class MemoryBudget:
         return True
 
     def can_continue_replay(self) -> bool:
-        """Return whether a replica has room for the next write of its master's transaction."""
+        """Return whether a replica at the critical level may run the next write of a transaction."""
         return True
 
     def can_begin_unit(self) -> bool:

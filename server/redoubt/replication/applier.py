@@ -217,11 +217,13 @@ class Applier:
         """Run one command of a transaction, which can neither wait for memory nor be undone.
 
         The master stops a transaction by its own memory, and this server may have less. A full sync then
-        costs less than a kill.
+        costs less than a kill. A standby master never stops, because its replicas would copy its half of the
+        transaction, and a forced promotion would serve that half. After a kill, they keep their whole copies.
         """
         memory = self.state.memory
         memory.before_replay(request_bytes(argv))
-        if memory.is_critical and _adds_data(argv) and not memory.can_continue_replay():
+        is_at_risk = memory.is_critical and not self.is_foreign and _adds_data(argv)
+        if is_at_risk and not memory.can_continue_replay():
             self._note_failure(argv, ErrorReply(memory.refusal("the transaction").text))
         else:
             self._run(argv)

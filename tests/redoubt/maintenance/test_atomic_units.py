@@ -225,6 +225,16 @@ def test_a_replica_finishes_a_small_transaction_that_crosses_the_level_where_it_
     assert dataset(replica) == dataset(master) and client.info("stats")["sync_full"] == "1"
 
 
+def test_a_replica_does_not_abandon_a_small_transaction_for_the_memory_of_an_earlier_command():
+    network, master, replica = pair("--maxmemory", "8mb")
+    process, client = govern(replica), master.connect()
+    client.pipeline("SETRANGE big 1700000 x", "MULTI", "INCR a", "INCR b", "EXEC", "DEL big")
+    leave(process, LEVELS.writes, 50_000)
+    network.run(3000)
+    assert replica.node.state.memory.peak_bytes > LEVELS.critical + LEVELS.step
+    assert dataset(replica) == dataset(master) and client.info("stats")["sync_full"] == "1"
+
+
 def test_an_allow_oom_script_can_delete_the_keys_of_a_stopped_script():
     _, _, client = server("--maxmemory", "8mb")
     assert STOPPED in client.ask("EVAL", "for i = 1, 900 do redis.call('SETRANGE', i, 4e4, 'x') end", 0).text

@@ -143,7 +143,10 @@ class Budget(MemoryBudget):
         return not self.limit_bytes or self._shrink_to(taken_max, True, 0)
 
     def can_continue_replay(self) -> bool:
-        return not self.limit_bytes or self._shrink_to(self.levels.replay + self.grace_bytes, True, 0)
+        # Abandoning a small transaction would free nothing, whichever command has filled the memory.
+        if not self.unit.replay_bytes_max:
+            self.unit.replay_bytes_max = self.measure() + self.levels.step
+        return self._shrink_to(max(self.unit.replay_bytes_max, self.levels.critical), True, 0)
 
     def can_begin_unit(self) -> bool:
         if not self.limit_bytes or self.unit.has_written:

@@ -26,8 +26,6 @@ class Levels:
         self.margin = margin
         # The smallest amount that is worth an action, and the distance that keeps an action from repeating.
         self.step = max(margin // STEPS_PER_MARGIN, 1)
-        # A replica abandons a transaction that it has begun, and needs a full sync.
-        self.replay = limit_bytes - margin + 2 * self.step
         # A kill is imminent, so a replica no longer applies its master's writes.
         self.critical = limit_bytes - margin + self.step
         # A transaction or script that has written is stopped. Its replica and its reply still have room.
