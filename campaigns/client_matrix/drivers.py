@@ -20,6 +20,7 @@ from queue import Empty, SimpleQueue
 from typing import Final, NamedTuple
 
 from devcluster.golang import build_module
+from devcluster.supervisor import raise_priority
 from testbed.client_libraries import class_path_with, node_path_with, python_with
 
 PROGRAMS: Final = Path(__file__).resolve().parent / "programs"
@@ -104,7 +105,10 @@ class Driver:
                 stdout=subprocess.PIPE,
                 stderr=errors,
                 text=True,
+                start_new_session=True,
             )
+        # An application has its own machine. With the default share, starting Pods would stall the clients.
+        raise_priority(self._process.pid)
         self._answers: dict[str, SimpleQueue[Answer]] = {}
         self._sending = threading.Lock()
         self._reader = threading.Thread(target=self._read, daemon=True)
