@@ -65,6 +65,26 @@ def test_a_new_node_gives_applications_no_incomplete_slot_map() -> None:
     assert set(addresses(client)) == {ME, OTHER, COPY}
 
 
+@pytest.mark.parametrize("is_encrypted", [False, True])
+def test_a_stable_address_keeps_its_port_after_the_address_of_its_pod_is_dropped(is_encrypted: bool) -> None:
+    stage, client = advertising(f"{MASTERS} {COPY}=10.96.0.3,three.svc")
+    client.session.is_encrypted = is_encrypted
+    before = addresses(client)
+    stage.cluster.membership.keep_addresses(set(), stage.now_ms)
+    assert addresses(client) == before and len(before) == 3
+    assert str(client.ask("CLUSTER", "SHARDS")).count("b'port', 6379") == 3
+    assert client.ask("CLUSTER", "NODES").count(b":6379@") == 3
+
+
+def test_a_new_node_gives_applications_no_slot_map_with_a_master_that_has_no_address() -> None:
+    stage, client = advertising(f"{ME}=10.96.0.1")
+    assert set(addresses(client)) == {ME, OTHER}
+    stage.cluster.membership.keep_addresses(set(), stage.now_ms)
+    assert slot_maps(client).count("CLUSTERDOWN") == 2
+    stage.node.state.start_ms -= FORMING_MS_MAX
+    assert addresses(client)[ME] == (b"10.96.0.1", 6379)
+
+
 def test_the_redirect_port_redirects_even_the_slots_of_its_node() -> None:
     stage, client = advertising(ALL)
     stale = stage.connect(kind=LISTEN_REDIRECT)

@@ -14,6 +14,7 @@ from redoubt.clients.cluster_visibility import is_cluster_hidden
 from redoubt.clients.held_replies import note_keyless_read
 from redoubt.cluster.cluster import Cluster
 from redoubt.cluster.commands import replies
+from redoubt.cluster.model.endpoints import endpoint_for
 from redoubt.cluster.model.nodes import ClusterNode
 from redoubt.cluster.slots import SLOTS, key_slot
 from redoubt.command_table.declare import (
@@ -172,9 +173,15 @@ def _with_slot_map(ctx: Session) -> Cluster:
     if not state.config.stable_addresses or ctx.cluster_mode.knows_redoubt:
         return cluster
     is_new = not cluster.role.is_assigned or state.now_ms - state.start_ms < FORMING_MS_MAX
-    if is_new and cluster.topology.unowned():
+    if is_new and (cluster.topology.unowned() or _lacks_an_address(ctx, cluster)):
         raise CommandError(b"CLUSTERDOWN This node has not learned the owner of every slot yet")
     return cluster
+
+
+def _lacks_an_address(ctx: Session, cluster: Cluster) -> bool:
+    """Return whether the map would show a master with port 0, which node-redis dials forever."""
+    endpoints = [endpoint_for(ctx, node) for node in cluster.topology.nodes.values() if node.slots]
+    return any(endpoint is not None and not endpoint.port for endpoint in endpoints)
 
 
 @command(

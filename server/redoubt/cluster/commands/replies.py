@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from redoubt.cluster.cluster import Cluster
 from redoubt.cluster.model import nodes_conf
-from redoubt.cluster.model.endpoints import direct_endpoint, endpoint_for
+from redoubt.cluster.model.endpoints import direct_endpoint, endpoint_for, known_ports
 from redoubt.cluster.model.nodes import FAILED, PFAIL, BusLink, ClusterNode
 from redoubt.cluster.slots import ranges_of
 from redoubt.cluster.wire import messages
@@ -122,6 +122,7 @@ def _member(cluster: Cluster, node: ClusterNode, ctx: Session) -> Reply:
     # The external port serves both plain and TLS clients, if the node does.
     port, tls_port, address, hostname = node.port, node.tls_port, node.ip, node.hostname
     if endpoint.is_exclusive:
+        port, tls_port = known_ports(ctx.state, node)
         port, tls_port = port and endpoint.port, tls_port and endpoint.port
         address, hostname = endpoint.host or "", ""
     pairs: list[tuple[Reply, Reply]] = [(b"id", node.node_id.encode())]

@@ -17,6 +17,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from redoubt.cluster.model.nodes import ClusterNode
+from redoubt.cluster.model.ports import own_ports
 
 if TYPE_CHECKING:
     from redoubt.state.server import ServerState, Session
@@ -42,7 +43,19 @@ def endpoint_for(ctx: Session, node: ClusterNode) -> Endpoint | None:
     host, tls_host = hosts if hosts is not None else ("", "")
     if ctx.is_encrypted:
         host = tls_host or node.hostname  # The client verifies this name.
-    return Endpoint(host, node.client_port(ctx.is_encrypted), True) if host else direct_endpoint(ctx, node)
+    if not host:
+        return direct_endpoint(ctx, node)
+    port, tls_port = known_ports(ctx.state, node)
+    return Endpoint(host, (tls_port or port) if ctx.is_encrypted else (port or tls_port), True)
+
+
+def known_ports(state: ServerState, node: ClusterNode) -> tuple[int, int]:
+    """Return the plain port and the TLS port behind a node's stable or external address.
+
+    Such an address outlives the node's own address and ports, which are dropped when its Pod is gone. All
+    members have the same ports. node-redis would dial port 0 forever, and meanwhile follow no redirection.
+    """
+    return (node.port, node.tls_port) if node.port or node.tls_port else own_ports(state.config)
 
 
 def direct_endpoint(ctx: Session, node: ClusterNode) -> Endpoint | None:
