@@ -209,9 +209,7 @@ class World(Network):
         if host.is_blocked and host.node is not None:
             host.is_blocked = False
             self.thaw(address)
-            if host.node.state.cluster is not None:
-                host.node.state.cluster.disk_stalled(self.now_ms - host.blocked_ms)
-            self._finish_turn(host, host.node)
+            self._finish_turn(host, host.node, self.now_ms - host.blocked_ms)
 
     def drop_unsent(self) -> None:
         """Discard the bytes that a partition holds from processes that have ended, as a power loss does."""
@@ -286,8 +284,10 @@ class World(Network):
         if not host.is_blocked:
             self._finish_turn(host, node)
 
-    def _finish_turn(self, host: Host, node: Node) -> None:
+    def _finish_turn(self, host: Host, node: Node, stall_ms: int = 0) -> None:
         is_held = node.state.replication.holds_replies()
+        if node.state.cluster is not None:
+            is_held = node.state.cluster.holds_replies(stall_ms, host.clock.read(self.now_ms)) or is_held
         self._flush(host, node, is_held)
         if host.exit_code is not None or host.is_dying:
             self.kill(host.address)

@@ -22,6 +22,7 @@ from redoubt.cluster.bus.transport import Bus
 from redoubt.cluster.failover.availability import Availability
 from redoubt.cluster.failover.claims import SlotClaims
 from redoubt.cluster.failover.election import Election
+from redoubt.cluster.failover.late_replies import LateReplies
 from redoubt.cluster.failover.manual_failover import ManualFailover
 from redoubt.cluster.failover.roles import Roles
 from redoubt.cluster.failover.voting import Voter
@@ -103,6 +104,7 @@ class Cluster(ClusterRouter):
             state, self.topology, self.bus, self.gossip, self.claims, self.election
         )
         self.fence = WriteFence(state, self.topology, self.gossip, self.lease, now_ms)
+        self.late_replies = LateReplies(state, self.topology, self.fence)
         member = Member(state, self.topology, self.file, self.settle)
         self.synchronous = SynchronousShard(member, self.manual_failover, self.fence, self.failures)
         self.election.guard = self.synchronous.takeover
@@ -247,11 +249,8 @@ class Cluster(ClusterRouter):
         is_confirmed = self.fence.is_confirmed(self.state.now_ms)
         return is_confirmed and self.role.is_assigned and self.topology.myself.is_master
 
-    def disk_stalled(self, stall_ms: int) -> None:
-        # A synchronous write is acknowledged only after a replica has confirmed it.
-        if self.fence.could_be_replaced_in(stall_ms) and not self.state.replication.synchronous.is_on:
-            self.state.close_unanswered()
-            self.state.replication.replies_dropped()
+    def holds_replies(self, stall_ms: int, now_ms: int) -> bool:
+        return self.late_replies.must_wait(stall_ms, now_ms)
 
     def is_changing_owner(self, key: bytes) -> bool:
         return key_slot(key) in self.routing.held

@@ -68,8 +68,12 @@ class ClusterHook:
         """Return whether this node is a master and no replica can have been elected in its place."""
         return True
 
-    def disk_stalled(self, stall_ms: int) -> None:
-        """Drop the unsent replies if a replica may have been promoted while a write to the AOF blocked."""
+    def holds_replies(self, stall_ms: int, now_ms: int) -> bool:
+        """Return whether client replies must wait, because a replica may have been promoted during a stall.
+
+        Call this in every iteration, between the writes to the replicas and those to the clients.
+        """
+        return False
 
     def is_changing_owner(self, key: bytes) -> bool:
         """Return whether the key must not change, because its slot is being handed over right now."""

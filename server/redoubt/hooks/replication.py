@@ -206,8 +206,12 @@ class ReplicationHook:
         """Return a replica's reported fitness, or "" if the replica could not catch up in a switchover."""
         return ""
 
-    def replies_dropped(self) -> None:
-        """Note that no client gets a reply to this iteration's writes, so losing them is no data loss."""
+    def last_write_offset(self) -> int:
+        """Return the offset at which the last write ends. Pings, expiries and evictions do not count."""
+        return 0
+
+    def replies_dropped(self, answered_offset: int) -> None:
+        """Note that no client gets a reply to the writes after an offset, so losing them is no data loss."""
 
     def discard_diverged(self, name: str) -> bool:
         """Delete a diverged file. Return whether the file exists."""

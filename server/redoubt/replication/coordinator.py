@@ -166,17 +166,18 @@ class Replication(ReplicationHook):
             self.older_replicas.settle(is_complete=True)
         if self.stream.pending:
             self._pass_on()
-        self.stream.answered_offset = self.stream.flushed_offset
-        self.stream.flushed_offset = self.stream.written_offset
         if self._is_popularity_due:  # Only here is it certain that no link is within a transaction.
             self._is_popularity_due = False
             for peer in self.master.peers:
                 peer.send_popularity()
         self.master.budget.throttle.check(is_iteration_over=True)
 
-    def replies_dropped(self) -> None:
-        if self.stream.answered_offset < self.stream.flushed_offset:
-            self.stream.unanswered = (self.stream.answered_offset, self.stream.flushed_offset)
+    def last_write_offset(self) -> int:
+        return self.stream.written_offset
+
+    def replies_dropped(self, answered_offset: int) -> None:
+        if answered_offset < self.stream.written_offset:
+            self.stream.unanswered = (answered_offset, self.stream.written_offset)
 
     def _pass_on(self) -> None:
         """Pass the pending writes to the backlog, the replicas and the AOF."""

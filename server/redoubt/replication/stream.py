@@ -86,10 +86,7 @@ class ReplicationStream:
         self.written_offset = 0
         # The offset from which this process has produced the stream.
         self.own_offset = 0
-        # `written_offset` at the end of the last event-loop iteration and of the iteration before it.
-        self.flushed_offset = 0
-        self.answered_offset = 0
-        # The range of offsets whose writes never got a reply, because the disk stalled.
+        # The range of offsets whose writes never got a reply, because the process stalled.
         self.unanswered = (0, 0)
         # On a standby master: the time before which the stream has every write. 0 without a link.
         self.upstream_ms = 0

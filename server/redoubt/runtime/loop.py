@@ -249,8 +249,10 @@ class Runtime(Reactor):
         lanes = state.dirty_lanes
         is_held = state.replication.holds_replies()
         for lane in range(len(lanes)):
-            if lane == LANE_CLIENT and is_held:
-                continue
+            if lane == LANE_CLIENT:
+                is_held = self.holds_late_replies() or is_held
+                if is_held:
+                    continue
             links = lanes[lane]
             if links:
                 lanes[lane] = []
@@ -265,6 +267,14 @@ class Runtime(Reactor):
         if self.network.paused:
             self.network.resume_reading()
         return is_held
+
+    def holds_late_replies(self) -> bool:
+        """Return whether the replies must wait, because this or an earlier iteration has stalled."""
+        cluster = self.node.state.cluster
+        if cluster is None:
+            return False
+        stall_ms = (_clock_us() - self.iteration_began_ns // 1000) // 1000
+        return cluster.holds_replies(stall_ms, self.read_clock() if stall_ms else self.now_ms)
 
     def plan_measurement(self) -> None:
         """Decide after how much output the socket queues could endanger the hard limit."""
@@ -281,12 +291,8 @@ class Runtime(Reactor):
         state = self.node.state
         state.replication.before_flush(self.now_ms)
         if state.log.is_dirty:
-            began_us = _clock_us()
             state.log.flush(self.now_ms)
             self.perform_pending()
-            stall_ms = (_clock_us() - began_us) // 1000
-            if stall_ms and state.cluster is not None:
-                state.cluster.disk_stalled(stall_ms)
 
     def tick(self) -> None:
         """Run the node's periodic work, and schedule the next tick."""

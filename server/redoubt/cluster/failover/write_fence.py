@@ -15,7 +15,7 @@ answered a PING sent after the fence engaged, without flagging the claim as stal
 becomes fail first, the paused writes receive CLUSTERDOWN.
 
 The command path only compares the time with `deadline_ms`, which each tick advances. Redis has no such rule:
-it accepts these writes for a while and loses them.
+it accepts these writes for a while and loses them. `late_replies.py` covers a stall after the comparison.
 """
 
 from __future__ import annotations
@@ -96,12 +96,6 @@ class WriteFence:
         """Apply a lease that has become necessary since the last tick, which a freeze could delay."""
         if self.deadline_ms == FOREVER_MS and self.topology.witnesses.node_ids and self.is_needed():
             self.deadline_ms = self.lease.end_ms()
-
-    def could_be_replaced_in(self, stall_ms: int) -> bool:
-        """Return whether a stall of this length lets the others promote a replica."""
-        if not self.is_needed() or not self.topology.myself.replicas:
-            return False
-        return stall_ms > self.state.config.cluster_node_timeout * SILENCE_SHARE[0] // SILENCE_SHARE[1]
 
     def engage_if_expired(self, now_ms: int) -> bool:
         """Engage the fence if the deadline has passed. Return whether the fence is engaged."""

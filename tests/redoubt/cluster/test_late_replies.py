@@ -1,0 +1,85 @@
+"""Real processes: a master that stalls before it has replicated a write never acknowledges a lost one."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+
+import pytest
+
+from redoubt.resp.encoder import encode_command
+from testbed.processes import Connection, until
+from tests.redoubt.cluster.processes import Nodes
+
+pytestmark = pytest.mark.process
+
+MASTER, REPLICA = 0, 3
+NODE_TIMEOUT_MS = 3000
+KEY = b"bar"  # The first master has its slot.
+MARK = "the script is running"
+# The log shows that the command has passed the write fence. ARGV[1] is the CPU time that follows.
+SCRIPT = f"""
+local stop = os.clock() + ARGV[1]
+redis.log(redis.LOG_WARNING, '{MARK}')
+while os.clock() < stop do for _ = 1, 1000 do end end
+return redis.call(ARGV[2], KEYS[1])
+"""
+
+
+@pytest.fixture
+def shard() -> Iterator[Nodes]:
+    """Three masters, of which the first has a replica."""
+    with ExitStack() as stack:
+        nodes = Nodes(stack)
+        nodes.start("ours", "ours", "ours", "ours")
+        nodes.meet(3)
+        nodes.follow(REPLICA, MASTER)
+        assert nodes.ask(MASTER, "SET", KEY, 1).text == b"OK"
+        until(lambda: nodes.ask(REPLICA, "DBSIZE") == 1, "the replica has the key")
+        nodes.set_node_timeout(NODE_TIMEOUT_MS)
+        yield nodes
+
+
+@contextmanager
+def running_script(nodes: Nodes, command: bytes, duration_s: int = 1) -> Iterator[Connection]:
+    """Yield the client of a script that stays busy for a while, and then runs a command."""
+    client = nodes.all[MASTER].connect()
+    client.send(encode_command([b"EVAL", SCRIPT.encode(), b"1", KEY, b"%d" % duration_s, command]))
+    until(lambda: MARK in nodes.all[MASTER].log(), "the script runs")
+    yield client
+    client.close()
+
+
+def freeze_until_replaced(nodes: Nodes) -> None:
+    nodes.all[MASTER].pause()
+    try:
+        until(lambda: nodes.ask(REPLICA, "ROLE")[0] == b"master", "the replica is promoted")
+    finally:
+        nodes.all[MASTER].resume()
+
+
+def test_a_master_that_was_replaced_in_the_middle_of_a_write_sends_no_reply(shard: Nodes) -> None:
+    with running_script(shard, b"INCR") as client:
+        freeze_until_replaced(shard)
+        client.send(encode_command([b"QUIT"]))
+        assert client.read_to_end() == b""
+
+    def status() -> dict[bytes, object]:
+        words = shard.ask(MASTER, "REDOUBT", "STATUS")
+        return dict(zip(words[::2], words[1::2], strict=True))
+
+    until(lambda: status()[b"diverged"] != b"", "the former master keeps a copy")
+    assert status()[b"discarded-ms"] == 0  # No client saw the write, so the operator reports no loss.
+    assert shard.ask(REPLICA, "GET", KEY) == b"1"
+
+
+def test_a_read_is_answered_after_the_same_freeze(shard: Nodes) -> None:
+    with running_script(shard, b"GET") as client:
+        freeze_until_replaced(shard)
+        assert client.read() == b"1"
+
+
+def test_a_long_write_is_answered_if_the_master_keeps_its_role(shard: Nodes) -> None:
+    with running_script(shard, b"INCR", NODE_TIMEOUT_MS // 1000) as client:
+        assert client.read() == 2
+        assert client.ask("INCR", KEY) == 3
