@@ -83,6 +83,7 @@ def test_a_kill_and_a_switchover_cost_plain_and_sentinel_clients_no_write(
             replicated.wait_synced()
     assert [lost(replicated, one, database) for database, one in writers.items()] == [[], [], []]
     assert [writers[0].errors, writers[5].errors] == [[], []]
+    assert_no_loss_reported(replicated)
 
 
 def test_without_an_operator_three_members_replace_a_frozen_master(
@@ -112,6 +113,13 @@ def test_without_an_operator_three_members_replace_a_frozen_master(
         "the Service selects the new master",
     )
     assert lost(replicated, writer, 7) == []
+    assert_no_loss_reported(replicated)
+
+
+def assert_no_loss_reported(deployment: Deployment) -> None:
+    """The condition outlasts a test, so each test of the shared cluster checks it, and shows the cause."""
+    status, message = deployment.condition_and_message("DataLost")
+    assert status == "False", message
 
 
 def have_voters(deployment: Deployment) -> list[bool]:
@@ -150,6 +158,7 @@ def test_a_cluster_that_hibernated_comes_back_with_every_key(replicated: Deploym
             found = client.mget([f"key:{number}" for number in numbers])
             assert found == [b"%d" % number for number in numbers]
         assert client.dbsize() == KEYS
+    assert_no_loss_reported(replicated)
 
 
 def test_a_cluster_wakes_when_a_replica_has_the_newest_data(replicated: Deployment) -> None:
@@ -187,7 +196,8 @@ def test_a_cluster_wakes_when_a_replica_has_the_newest_data(replicated: Deployme
     assert replicated.master_of(0)["metadata"]["name"] in replicas
     with by_service(replicated, 0) as client:
         assert client.get("newest") == b"kept"
-    assert (replicated.condition("DataLost"), replicated.blockers()) == ("False", [])
+    assert_no_loss_reported(replicated)
+    assert replicated.blockers() == []
 
 
 def patch(deployment: Deployment, hibernate: str) -> None:
