@@ -241,22 +241,29 @@ def apply_uri(options: Options, uri: str) -> None:
     """Apply the parts of redis://user:password@host:port/db. Raises UsageError."""
     from urllib.parse import unquote, urlsplit
 
-    parts = urlsplit(uri)
-    if parts.scheme not in ("redis", "rediss"):
+    # As in redis-cli, the credentials may contain `/`, `?` and `#`, at which urlsplit would end them.
+    scheme, _, rest = uri.partition("://")
+    login, _, address = rest.rpartition("@")
+    user, has_password, password = login.partition(":")
+    try:
+        parts = urlsplit(f"{scheme}://{address}")
+    except ValueError:
+        raise UsageError("Invalid URI: the host is malformed") from None
+    if "://" not in uri or parts.scheme not in ("redis", "rediss"):
         raise UsageError("Invalid URI scheme")
     options.tls = options.tls or parts.scheme == "rediss"
     try:
         options.port = parts.port or options.port
         options.database = int(parts.path.strip("/") or options.database)
-    except ValueError as error:
-        raise UsageError(f"Invalid URI: {error}") from None
+    except ValueError:  # The error could quote a password whose `@` is missing.
+        raise UsageError("Invalid URI: the port and the database must be numbers") from None
     options.host = unquote(parts.hostname or "") or options.host
-    options.user = unquote(parts.username or "") or options.user
-    if parts.password is not None:
-        options.password = unquote(parts.password)
+    options.user = unquote(user) or options.user
+    if has_password:
+        options.password = unquote(password)
         options.is_password_given = True
-    elif parts.username:
-        options.uri_word = unquote(parts.username)
+    elif user:
+        options.uri_word = unquote(user)
 
 
 def resolve_uri_word(options: Options) -> None:

@@ -192,6 +192,7 @@ def test_a_command_may_have_words_that_look_like_options() -> None:
         ("-u redis://word@h --askpass", "", ("word", "")),
         ("-u redis://word:@h", "", ("word", "")),
         ("-u redis://:secret@h", "", ("", "secret")),
+        ("-u redis://bob:a/b?c#d[e:f@h:7000/2", "", ("bob", "a/b?c#d[e:f")),
     ],
 )
 def test_a_single_word_in_a_uri_is_the_password_unless_there_is_another(
@@ -207,6 +208,13 @@ def test_a_value_that_cannot_be_read_is_refused() -> None:
     for arguments in (["-p", "x"], ["-p", "70000"], ["-n", "x"], ["-i", "x"], ["-u", "redis://h:x"]):
         with pytest.raises(UsageError, match="Invalid"):
             parse(arguments)
+
+
+@pytest.mark.parametrize("uri", ["redis://bob:secret", "redis://h/secret", "redis://[secret", "redis"])
+def test_the_error_for_a_uri_quotes_none_of_it(uri: str) -> None:
+    with pytest.raises(UsageError, match="Invalid URI") as refused:
+        parse(["-u", uri])
+    assert "secret" not in str(refused.value)
 
 
 def test_every_option_is_in_the_documentation() -> None:
