@@ -328,7 +328,7 @@ class BlockerReason(DeclaredBlocker):
     CANNOT_HIBERNATE = (
         BlockerType("CannotHibernate", Priority.OPERATION, Stalls.SOMETIMES, grace_s=5),
         "Hibernation would lose data, or a shard could not wake, so the cluster keeps running.",
-        "Configure `spec.storage` and persistence, or recover the blocked shard or the failed replica.",
+        "Correct the storage or persistence settings, or recover the blocked shard or the failed replica.",
     )
     HIBERNATION_WAITS = (
         BlockerType("HibernationWaits", Priority.OPERATION, Stalls.YES),

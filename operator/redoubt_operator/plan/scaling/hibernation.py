@@ -17,7 +17,7 @@ from redoubt_operator.model.condition_type import Condition
 from redoubt_operator.model.conditions import Hibernated, Ready, Reconciling
 from redoubt_operator.model.timestamps import rfc3339
 from redoubt_operator.plan.config.directive_values import is_applied
-from redoubt_operator.plan.config.live_config import Difference
+from redoubt_operator.plan.config.live_config import Difference, refused_directives
 from redoubt_operator.plan.core.conditions import previous_condition
 from redoubt_operator.plan.core.draft import WAITING_S, Blocker, Draft, pod_deletion
 from redoubt_operator.plan.core.messages import counted, named
@@ -37,14 +37,14 @@ def should_hibernate(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: 
     _check_schedule(spec, draft, now_s)
     if not draft.hibernation_reason:
         return False
-    lack = _missing_persistence(spec)
+    lack, remedy = _missing_persistence(spec, view)
     if lack:
         draft.block(
             Blocker(
                 BlockerReason.CANNOT_HIBERNATE,
-                f"{draft.hibernation_reason}, but {lack}. Hibernating would lose the data, so the cluster "
+                f"{draft.hibernation_reason}, but {lack}. Hibernating could lose the data, so the cluster "
                 "keeps running.",
-                "Configure storage and persistence, or remove the hibernation settings from the spec.",
+                f"{remedy}, or remove the hibernation settings from the spec.",
                 needs_action=True,
             )
         )
@@ -180,16 +180,19 @@ def _wait(shard: Shard, evidence: str, hint: str, draft: Draft) -> None:
     draft.requeue(WAITING_S)
 
 
-def _missing_persistence(spec: ClusterSpec) -> str:
-    """Return a phrase that explains why the data would not survive its Pods, or ""."""
+def _missing_persistence(spec: ClusterSpec, view: ClusterView) -> tuple[str, str]:
+    """Return why the data might not survive its Pods, and the remedy. Both are empty if it would."""
     if spec.storage is None:
-        return "spec.storage is not set"
+        return "spec.storage is not set", "Configure storage and persistence"
     if spec.persistence_mode is PersistenceMode.NONE:
-        return "spec.persistence.mode is none"
+        return "spec.persistence.mode is none", "Set spec.persistence.mode to rdb or aof"
     has_snapshots = not is_applied("save", directives.directives(spec)["save"], "")
     if spec.persistence_mode is PersistenceMode.RDB and not has_snapshots:
-        return "spec.config.save is empty, which disables the snapshot at shutdown"
-    return ""
+        return "spec.config.save is empty, which disables the snapshot at shutdown", "Remove spec.config.save"
+    # `hibernate` would wait forever for the masters to report this value, and no repair runs meanwhile.
+    if any(one.directive == "save" for one in refused_directives(spec, view)):
+        return "the servers reject spec.config.save", "Correct spec.config.save"
+    return "", ""
 
 
 # --- Conditions -------------------------------------------------------------------------------------------

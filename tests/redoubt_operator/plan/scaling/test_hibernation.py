@@ -95,7 +95,7 @@ def test_hibernation_is_blocked_if_it_would_lose_data(spec: dict[str, Any], lack
     [blocker] = world.status["blockers"]
     told = (
         f"Hibernation is requested by spec.hibernate, but {lack}. "
-        "Hibernating would lose the data, so the cluster keeps running."
+        "Hibernating could lose the data, so the cluster keeps running."
     )
     assert (blocker["reason"], blocker["evidence"]) == ("CannotHibernate", told)
     assert (world.condition("Ready"), world.condition("Stalled")) == ("True", "True")
@@ -110,6 +110,20 @@ def test_other_spellings_of_no_save_points_also_block_hibernation(save: str) -> 
     world.edit(config={"save": save})
     hibernate(world)
     assert set(world.hosts) == before and "CannotHibernate" in blockers(world)
+
+
+def test_a_rejected_save_directive_keeps_the_cluster_ready_until_it_is_corrected() -> None:
+    world = running(VOLUMES)
+    before = set(world.hosts)
+    world.refused_directives["save"] = "ERR Invalid save parameters"
+    world.edit(config={"save": "900"})
+    hibernate(world)
+    assert (set(world.hosts), world.condition("Ready")) == (before, "True")
+    assert "reject spec.config.save" in blockers(world)["CannotHibernate"]
+    del world.refused_directives["save"]
+    world.edit(config={"save": "900 1"})
+    hibernate(world)
+    assert world.status["phase"] == "Hibernated"
 
 
 def test_a_log_alone_is_persistence_enough() -> None:
