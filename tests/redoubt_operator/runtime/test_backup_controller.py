@@ -267,6 +267,28 @@ def test_no_backup_is_begun_while_one_runs_or_the_schedule_is_suspended() -> Non
     assert held.create is None and condition(held.status, "Ready") == ("True", "Suspended")
 
 
+@pytest.mark.parametrize(
+    ("reason", "is_corrected", "now", "is_deleted"),
+    [
+        ("PodWaits", True, "2024-01-05T03:00:00", True),
+        ("PodRefused", True, "2024-01-05T03:00:00", True),
+        ("PodWaits", True, "2024-01-05T02:59:00", False),
+        ("PodWaits", False, "2024-01-05T03:00:00", False),
+        ("Running", True, "2024-01-05T03:00:00", False),
+    ],
+)
+def test_a_corrected_schedule_replaces_a_backup_that_cannot_start(
+    reason: str, is_corrected: bool, now: str, is_deleted: bool
+) -> None:
+    wanted = SPEC | {"store": {"claimName": "disk"}} if is_corrected else SPEC
+    resource = schedule({"lastScheduledAt": "2024-01-04T03:00:00Z"}, backup=wanted)
+    stuck = made(4, "Running", reason=reason)
+    step = next_schedule_step(resource, read_schedule(resource), [stuck], at(now))
+    assert (step.create, step.delete) == (None, (stuck,) if is_deleted else ())
+    after = next_schedule_step(resource | {"status": step.status}, read_schedule(resource), [], at(now))
+    assert (after.create is not None) == now.endswith("03:00:00")
+
+
 def test_a_schedule_follows_the_clocks_of_its_zone() -> None:
     spec = read_schedule(schedule(timeZone="Europe/Berlin"))
     assert isinstance(spec, ScheduleSpec)

@@ -35,7 +35,7 @@ class ScheduleStep:
     status: Mapping[str, Any]
     create: Manifest | None = None
     delete: tuple[Manifest, ...] = ()
-    """Backups whose data was deleted, and failed backups beyond `keepLast`."""
+    """Backups whose data was deleted, failed backups beyond `keepLast`, and superseded backups."""
 
 
 def next_schedule_step(
@@ -62,8 +62,10 @@ def next_schedule_step(
     due_s, next_s = due_times(spec, last_s, now_s)
     running = [one for one in backups if not read_job_status(one.get("status") or {}).is_over]
     fields: dict[str, Any] = {"nextAt": rfc3339(next_s)} if next_s and not spec.suspend else {}
+    is_due = bool(due_s) and has_cluster and not spec.suspend
+    superseded = tuple(one for one in running if is_due and _is_superseded(resource, one))
     create = None
-    if due_s and has_cluster and not spec.suspend and not running:
+    if is_due and not running:
         create = _backup(resource, due_s, copy_uid)
         fields["lastScheduledAt"] = rfc3339(due_s)
     done = [one for one in backups if (one.get("status") or {}).get("phase") == Phase.COMPLETE]
@@ -72,9 +74,18 @@ def next_schedule_step(
     if running:
         fields["active"] = running[0]["metadata"]["name"]
     condition = _schedule_condition(spec, backups, next_s) if has_cluster else _cluster_not_found(spec)
-    return ScheduleStep(
-        _status(resource, before, fields, condition, now_s), create, obsolete_resources(spec, backups, now_s)
-    )
+    delete = obsolete_resources(spec, backups, now_s) + superseded
+    return ScheduleStep(_status(resource, before, fields, condition, now_s), create, delete)
+
+
+def _is_superseded(schedule: Manifest, backup: Manifest) -> bool:
+    """Return whether a backup cannot start, and has settings that its schedule no longer has.
+
+    A Pod waits forever for a mistyped claim or Secret, and would block the backups of the corrected schedule.
+    """
+    wanted = with_standard_names(BackupSpec, schedule["spec"]["backup"])
+    is_edited = with_standard_names(BackupSpec, backup["spec"]) != wanted
+    return is_edited and read_job_status(backup.get("status") or {}).is_waiting_to_start
 
 
 def due_times(spec: ScheduleSpec, last_s: float, now_s: float) -> tuple[float, float]:

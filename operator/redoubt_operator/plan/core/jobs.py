@@ -27,6 +27,7 @@ EXIT_TEMPFAIL: Final = 75  # EX_TEMPFAIL: redoubt-backup reports a retryable fai
 POD_REFUSED: Final = "PodRefused"
 POD_REQUESTED: Final = "PodRequested"
 POD_RUNS: Final = "Running"
+POD_WAITS: Final = "PodWaits"
 # Operators up to commit 9e8ae098 stored the reason Running for a requested Pod, with this message.
 _OLDER_REQUESTED_TEXT: Final = "The Pod is starting."
 NEEDS_MEMORY: Final = (
@@ -69,6 +70,11 @@ class JobStatus:
         return self.phase in (Phase.COMPLETE, Phase.FAILED)
 
     @property
+    def is_waiting_to_start(self) -> bool:
+        """Whether the job has no running Pod, and waits for something other than its back-off."""
+        return self.reason in ("Waiting", POD_REFUSED, POD_WAITS)
+
+    @property
     def is_pod_unseen(self) -> bool:
         """Whether the Pod of the current attempt was requested but never observed."""
         is_older_request = self.reason == POD_RUNS and self.message == _OLDER_REQUESTED_TEXT
@@ -93,7 +99,7 @@ def advance_job(
         started_at_s=journal.started_at_s or now_s,
     )
     if work.exit_code is None:
-        reason = "PodWaits" if work.problem else POD_RUNS
+        reason = POD_WAITS if work.problem else POD_RUNS
         return replace(
             running, reason=reason, message=work.problem or "The Pod is running."
         ), PodAction.NOTHING
