@@ -280,7 +280,8 @@ def speak(deployment: Deployment) -> set[str]:
         try:
             with redis.Redis(host, port, password=deployment.password) as client:
                 modes.add(client.info("server")["redis_mode"])
-        except redis.exceptions.ConnectionError:
+        # On a real node, nothing answers at the address of a Pod that was just deleted.
+        except (redis.exceptions.ConnectionError, redis.exceptions.TimeoutError):
             modes.add("away")
     return modes
 
