@@ -58,7 +58,8 @@ LIBRARY_LIMITS: Final = (
     # A topology refresh closes the connection to a node that has left the map, with any command in flight.
     LibraryLimit("Lettuce", "Cluster", "^RedisException: Connection closed$", 1),
     # go-redis cannot see that an idle TLS connection is closed, and spends its four attempts on finding out.
-    LibraryLimit("go-redis", "Cluster", "^MOVED|EOF", 3, needs_tls=True),
+    # After 45 s of keepalive probes to a deleted Pod, the kernel reports a timeout instead of the close.
+    LibraryLimit("go-redis", "Cluster", "^MOVED|EOF|write: connection timed out$", 3, needs_tls=True),
     # The default timeout of 250 ms includes the pause of a switchover, and reconnecting.
     LibraryLimit("valkey-glide", "Cluster", "TimeoutError", 3),
     LibraryLimit("valkey-glide", "Replicated", "TimeoutError", 3),

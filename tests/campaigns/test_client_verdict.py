@@ -29,6 +29,22 @@ def test_only_one_write_may_cross_a_close(library: str, pace: str, errors: list[
     assert fault(EVENTS["scale-in"], outcome) == expected
 
 
+@pytest.mark.parametrize(
+    ("has_tls", "answer", "expected"),
+    [
+        (True, Answer(0.2, "write tcp a->b: write: connection timed out"), ""),
+        (True, Answer(45.0, "write tcp a->b: write: connection timed out"), "slow"),
+        (True, Answer(0.2, "read tcp a->b: i/o timeout"), "error"),
+        (False, Answer(0.2, "write tcp a->b: write: connection timed out"), "error"),
+    ],
+)
+def test_go_redis_may_only_find_an_expired_tls_connection(
+    has_tls: bool, answer: Answer, expected: str
+) -> None:
+    outcome = Outcome(Cell("go-redis", "Cluster", has_tls, "idle"), (answer,), is_stranded=False)
+    assert fault(EVENTS["surge-update"], outcome) == expected
+
+
 @pytest.mark.parametrize(("runs", "expected"), [(0, "lost"), (1, ""), (2, "repeated")])
 def test_an_acknowledged_write_must_run_once(runs: int, expected: str) -> None:
     outcome = Outcome(
