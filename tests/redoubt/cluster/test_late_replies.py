@@ -83,3 +83,12 @@ def test_a_long_write_is_answered_if_the_master_keeps_its_role(shard: Nodes) -> 
     with running_script(shard, b"INCR", NODE_TIMEOUT_MS // 1000) as client:
         assert client.read() == 2
         assert client.ask("INCR", KEY) == 3
+
+
+def test_a_long_write_gets_no_reply_if_the_majority_stays_silent(shard: Nodes) -> None:
+    with running_script(shard, b"INCR", NODE_TIMEOUT_MS // 1000) as client, ExitStack() as stack:
+        for voter in shard.all[1:REPLICA]:
+            voter.pause()
+            stack.callback(voter.resume)
+        assert client.read_to_end() == b""
+    assert "this master may have been replaced" in shard.all[MASTER].log()
