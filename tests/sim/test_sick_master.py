@@ -70,11 +70,16 @@ class Ward(Managed):
     def __init__(self, seed, layout):
         shards, replicas, spec = LAYOUTS[layout]
         super().__init__(seed, shards, replicas, CountingWorld(seed), **AOF, **spec)
-        self.operator.queue_ms, self.operator.idle_poll_ms = 200, 50
         self.masters = [self.master_of(0)]
         self.master = self.masters[0]
         self._end = self._pending = None
         self.work(4_000)
+
+    def lead(self):
+        operator = super().lead()
+        operator.queue_ms, operator.idle_poll_ms = 200, 50
+        operator.resync_ms = 60_000  # Only the members can wake the operator in time.
+        return operator
 
     def work(self, duration_ms):
         for _ in range(duration_ms // 100):
@@ -136,6 +141,26 @@ def test_nothing_moves_to_a_sick_replica(seed, layout, cause, is_shared):
     stage.afflict(cause, stage.addresses() if is_shared else stage.replicas_of(0))
     stage.work(35_000)
     assert (stage.masters, "MasterSick" in stage.events()) == ([stage.master], is_shared)
+
+
+@pytest.mark.parametrize("cause", ["disk", in_proof("loss")])
+def test_a_master_behind_a_service_hands_over_only_while_an_operator_can_move_the_service(cause):
+    stage = Ward(1, "synchronous" if cause == "loss" else "pair")
+    stage.operator.stop()  # Its connections stay open, as after the loss of its node.
+    stage.afflict(cause, [stage.master])
+    stage.work(25_000)
+    assert stage.masters == [stage.master]
+    stage.lead()
+    stage.work(15_000)
+    assert (len(stage.masters), stage.lost()) == (2, [])
+
+
+def test_a_master_of_cluster_clients_hands_over_without_an_operator():
+    stage = Ward(1, "shards")
+    stage.operator.stop()
+    stage.afflict("disk", [stage.master])
+    stage.work(20_000)
+    assert (len(stage.masters), stage.lost()) == (2, [])
 
 
 @pytest.mark.parametrize("cause", ["loss", "disk"])

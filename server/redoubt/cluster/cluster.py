@@ -132,7 +132,7 @@ class Cluster(ClusterRouter):
             self.manual_failover,
         )
         self.migrations = Migrations(self._migration_context(sweeper))
-        self.health = SickMaster(self.manual_failover, self.migrations)
+        self.health = SickMaster(self.manual_failover, self.migrations, self.notifications)
         self._routed = (-1, False, False)
         self._seen_changes = 0
         self._was_synced = False
@@ -308,7 +308,7 @@ class Cluster(ClusterRouter):
         self.gossip.tick(now_ms)
         self.failures.check_timeouts(now_ms)
         self.lease.tick(self.role.may_listen() and not self.is_terminating, now_ms)
-        self.notifications.tick(self.roles.changes, now_ms)
+        self.notifications.tick(self.roles.changes, self.manual_failover.has_symptom, now_ms)
         if self.role.is_assigned:
             self.fence.tick(now_ms)
         self._update_failover_blocker()

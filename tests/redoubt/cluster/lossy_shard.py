@@ -3,7 +3,7 @@
     python -m tests.redoubt.cluster.lossy_shard master --members 3
 
 The program moves into its own network namespace, where nftables drops packets on arrival. One connection to
-each member polls REDOUBT STATUS, as the operator does.
+each member subscribes to notifications and polls REDOUBT STATUS, as the operator does.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from dataclasses import replace
 from itertools import count
 
 from redoubt.resp.replies import OK
-from testbed.pods.client import Client, Violation
+from testbed.pods.client import Client, Violation, decode, encode
 from testbed.pods.member import Member
 from testbed.pods.profile import pod_profile
 from testbed.pods.shard import Shard, form_cluster, wait_until
@@ -92,7 +92,8 @@ class Run:
         time.sleep(0.01)
 
     def poll(self, member: Member, client: Client) -> None:
-        words = client.must("REDOUBT", "STATUS")
+        replies = decode(client.exchange(encode("REDOUBT", "NOTIFY") + encode("REDOUBT", "STATUS")))
+        [words] = [one for one in replies if isinstance(one, list)]
         status = dict(zip(words[::2], words[1::2], strict=True))
         if status[b"symptom"]:
             self.symptoms.add(f"{member.name} {status[b'symptom'].decode()}")

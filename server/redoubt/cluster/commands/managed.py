@@ -366,7 +366,7 @@ def _peer_ids(cluster: Cluster, words: list[bytes]) -> list[str]:
     memory=Memory.BOUNDED,
     since="7.2.0",
     complexity="O(1)",
-    summary="Request a push message whenever this node's role or its reachable peers change.",
+    summary="Request a push message whenever this node's role, symptom or reachable peers change.",
 )
 def notify(ctx: Session, argv: list[bytes]) -> Reply:
     _managed_cluster(ctx).notifications.subscribe(ctx)

@@ -4,7 +4,9 @@ A master is sick if its disk has been slow for 10 s, or if it has been losing pa
 and to most clients. Each replica reports its own fitness with its acknowledgements, so nothing moves if the
 replicas share the cause. The handover is a manual failover, which loses no write.
 
-The master decides, because the operator may be unable to reach it. See docs/decisions/0056.
+The master decides, because the operator may be unable to reach it. But only the operator moves a Service, so
+a replica of standalone clients is fit only while the operator polls that replica. A symptom wakes the
+operator, which then polls the shard. See docs/decisions/0056.
 """
 
 from __future__ import annotations
@@ -15,8 +17,9 @@ from typing import Final
 from redoubt.clients import pauses
 from redoubt.cluster.failover.manual_failover import ORDER_TIMEOUT_MS, ManualFailover
 from redoubt.cluster.health.disk import DiskWatch
-from redoubt.cluster.health.packet_loss import CLIENT, MEMBER, OPERATOR, LossWatch, Tally
+from redoubt.cluster.health.packet_loss import CLIENT, IDLE_MS_MAX, MEMBER, OPERATOR, LossWatch, Tally
 from redoubt.cluster.health.windows import REPEATED_MIN, WINDOW_MS
+from redoubt.cluster.managed.notifications import Notifications
 from redoubt.cluster.migration.manager import Migrations
 from redoubt.cluster.model.nodes import NOFAILOVER, ClusterNode
 
@@ -28,6 +31,7 @@ SLOW_DISK: Final = "slow-disk"
 
 # A replica's fitness. The loss on the link to its master does not count, because either end can cause it.
 UNFIT: Final = "unfit"
+UNATTENDED: Final = "unattended"  # clients need a Service, and no operator would move it
 UNTESTED: Final = "untested"  # no symptom, but too little other traffic to vouch for the network
 OPERATOR_LOSSY: Final = "operator-lossy"  # the only other peer is the operator, and that path loses packets
 FIT: Final = "fit"
@@ -48,11 +52,14 @@ PAUSE_REASON: Final = "sick master"
 class SickMaster:
     """This node's symptoms, and the handover that follows from them."""
 
-    def __init__(self, manual_failover: ManualFailover, migrations: Migrations) -> None:
+    def __init__(
+        self, manual_failover: ManualFailover, migrations: Migrations, notifications: Notifications
+    ) -> None:
         self.state = manual_failover.state
         self.topology = manual_failover.topology
         self.manual_failover = manual_failover
         self.migrations = migrations
+        self.notifications = notifications
         self.disk = DiskWatch(self.state)
         self.network = LossWatch(self.state, self.topology)
         self.sickness = ""  # why this master should hand over
@@ -148,6 +155,9 @@ class SickMaster:
         members, clients = self.network.tally(MEMBER, master.node_id), self.network.tally(CLIENT)
         if members.is_mostly_lossy() or clients.is_mostly_lossy():
             return UNFIT
+        is_attended = self.notifications.is_polled_since(self.state.now_ms - IDLE_MS_MAX)
+        if not is_attended and not self.state.config.is_cluster_mode:
+            return UNATTENDED
         operator = self.network.tally(OPERATOR)
         if members.proven or clients.proven or operator.proven:
             return FIT

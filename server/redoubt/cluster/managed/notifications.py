@@ -1,4 +1,4 @@
-"""Wake the operator when a peer stops or resumes answering, or when this node's role changes.
+"""Wake the operator when a peer stops or resumes answering, or when this node's role or symptom changes.
 
 A lost machine closes no connection, and polling thousands of servers each second would be costly. The members
 ping each other anyway, so they send a push message to the connections that have sent REDOUBT NOTIFY.
@@ -26,19 +26,26 @@ class Notifications:
         self._session_ids: list[int] = []
         self._unanswered: list[ClusterNode] = []
         self._role_changes = 0
+        self._has_symptom = False
 
     def subscribe(self, ctx: Session) -> None:
         others = [one for one in self._session_ids if one in self.state.sessions and one != ctx.session_id]
         self._session_ids = [*others, ctx.session_id]
 
-    def tick(self, role_changes: int, now_ms: int) -> None:
+    def is_polled_since(self, since_ms: int) -> bool:
+        """Return whether a subscriber has sent a command since then. An open connection proves nothing."""
+        sessions = [self.state.sessions.get(one) for one in self._session_ids]
+        return any(ctx is not None and ctx.active_ms >= since_ms for ctx in sessions)
+
+    def tick(self, role_changes: int, has_symptom: bool, now_ms: int) -> None:
         """Notify the subscribers of any change since the last tick."""
         if not self._session_ids:
             return
         unanswered = self._unanswered_nodes(now_ms)
-        if unanswered == self._unanswered and role_changes == self._role_changes:
+        is_unchanged = role_changes == self._role_changes and has_symptom == self._has_symptom
+        if is_unchanged and unanswered == self._unanswered:
             return
-        self._unanswered, self._role_changes = unanswered, role_changes
+        self._unanswered, self._role_changes, self._has_symptom = unanswered, role_changes, has_symptom
         for session_id in self._session_ids:
             ctx = self.state.sessions.get(session_id)
             # A waiting session may be in the middle of a reply. `Session.push` would wait for the replicas.
