@@ -26,12 +26,13 @@ from redoubt_operator.model.observation import (
     Role,
     Unknown,
 )
+from redoubt_operator.model.timers import NODE_TIMEOUT_MS
 
 POLL_INTERVAL_S: Final = 0.1
 # A longer outage is waiting for something slower than an election, so fast polling does not help.
 POLL_DURATION_S: Final = 15.0
-# From the first unanswered PING: `cluster-node-timeout` in resource/directives.py, and 1 s for the votes.
-ELECTED_S: Final = 4.0
+# From the first unanswered PING: the node timeout, and 1 s for the votes.
+ELECTED_S: Final = NODE_TIMEOUT_MS / 1000 + 1
 
 
 @dataclass(frozen=True, slots=True)

@@ -34,22 +34,20 @@ from redoubt_operator.plan.config.service_delay import reconcile_service_delay, 
 from redoubt_operator.plan.config.standalone import reconcile_standalone
 from redoubt_operator.plan.config.user_limits import reconcile_user_limits
 from redoubt_operator.plan.copies.guard import guard
-from redoubt_operator.plan.copies.ledger import record_discarded_writes
-from redoubt_operator.plan.copies.newer_copy import prefer_newer_copy
+from redoubt_operator.plan.copies.ledger import record_data_loss, record_discarded_writes
 from redoubt_operator.plan.copies.report import report_deleted_volumes
 from redoubt_operator.plan.copies.retention import expire_copies
 from redoubt_operator.plan.core.draft import WAITING_S, Draft
 from redoubt_operator.plan.core.origin import may_replace_original, without_sites_of_original
 from redoubt_operator.plan.core.view import ClusterView, Shard
 from redoubt_operator.plan.core.view_builder import build_view
-from redoubt_operator.plan.durability.blockers import report_blocked_master
-from redoubt_operator.plan.durability.override import handle_override_request, resume_without_proof
-from redoubt_operator.plan.durability.proven_failover import fail_over_with_proof, proven_exporter
+from redoubt_operator.plan.durability.blockers import has_proof, report_blocked_master, report_missing_proof
+from redoubt_operator.plan.durability.override import handle_override_request, waive_proof
 from redoubt_operator.plan.durability.settings import reconcile_durability
+from redoubt_operator.plan.failover.earlier_leaders import lock_out_earlier_leaders
+from redoubt_operator.plan.failover.evidence import exporters
 from redoubt_operator.plan.failover.fenced import release_from_fenced_voters, without_deposed_masters
-from redoubt_operator.plan.failover.fencing import fence_old_leaders
-from redoubt_operator.plan.failover.first_master import assign_first_master
-from redoubt_operator.plan.failover.promotion import fail_over, record_data_loss
+from redoubt_operator.plan.failover.promotion import promote
 from redoubt_operator.plan.failover.sick_master import report_sick_master
 from redoubt_operator.plan.failover.switchover import handle_switchover_request
 from redoubt_operator.plan.failover.tie_breaker import reconcile_tie_breaker
@@ -261,13 +259,14 @@ def _reconcile_owned_resources(spec: ClusterSpec, view: ClusterView, draft: Draf
 def _repair_shard(
     spec: ClusterSpec, view: ClusterView, shard: Shard, draft: Draft, now_s: float, *, is_overridden: bool
 ) -> None:
-    fence_old_leaders(view, shard, draft)
+    lock_out_earlier_leaders(view, shard, draft)
     repair_pods(spec, view, shard, draft, now_s)
     if not delete_unused_claims(spec, view, shard, draft):
         create_missing_pods(spec, view, shard, draft, now_s)
     delete_replaced_volumes(spec, shard, draft)
     if is_overridden:
-        resume_without_proof(view, shard, draft)
+        if waive_proof(view, shard, draft) and shard.master is None:
+            promote(spec, view, shard, draft, now_s, is_waived=True)
     elif shard.master is not None:
         report_blocked_master(view, shard, draft, now_s)
         record_data_loss(shard, draft)
@@ -275,17 +274,14 @@ def _repair_shard(
         reconcile_voters(spec, view, shard, draft)
         release_from_fenced_voters(view, shard, draft)
         leave_failed_disk(view, shard, draft)
-    elif shard.is_synchronous and (exporter := proven_exporter(shard)):
+    elif exporter := next(filter(has_proof, exporters(shard)), None):
         draft.requeue(WAITING_S)
-        assign_replicas(view, shard, exporter, draft)
-    elif shard.was_formed and shard.is_synchronous:
-        meet_within_shard(shard, draft)
-        fail_over_with_proof(view, shard, draft, now_s)
-    elif shard.was_formed:
-        if not prefer_newer_copy(spec, view, shard, draft, now_s):
-            fail_over(view, shard, draft, now_s)
+        assign_replicas(view, shard, exporter, draft)  # It needs replicas to settle its slot migration.
     elif not update_unformed_shard(view, shard, draft, now_s):
-        assign_first_master(view, shard, draft)
+        if shard.was_formed and shard.is_synchronous:
+            meet_within_shard(shard, draft)
+            report_missing_proof(view, shard, draft, now_s)
+        promote(spec, view, shard, draft, now_s)
     report_unjoined(view, shard, draft, now_s)
     report_sick_master(shard, draft)
     report_busy_members(shard, draft)

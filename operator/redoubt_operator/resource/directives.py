@@ -11,6 +11,7 @@ from typing import Final
 
 from redoubt_operator.model import user_limits
 from redoubt_operator.model.names import PORT_BUS, PORT_CLIENT, PORT_METRICS
+from redoubt_operator.model.timers import NODE_TIMEOUT_MS
 from redoubt_operator.resource import sites
 from redoubt_operator.resource.maxmemory import (
     MIB,
@@ -41,7 +42,7 @@ _MANAGED: Final[tuple[tuple[str, str], ...]] = (
     ("cluster-enabled", "yes"),
     ("cluster-config-file", "/data/nodes.conf"),
     ("await-role", "yes"),
-    ("cluster-node-timeout", "3000"),
+    ("cluster-node-timeout", str(NODE_TIMEOUT_MS)),
     ("cluster-allow-replica-migration", "no"),
     ("cluster-replica-validity-factor", "0"),
     ("repl-diskless-sync-delay", "0"),

@@ -63,6 +63,21 @@ def released_volumes(spec: ClusterSpec, shard: Shard) -> list[str]:
     ]
 
 
+def record_data_loss(shard: Shard, draft: Draft) -> None:
+    """Record a data loss that the master reports: it found no files, or a snapshot without its last writes.
+
+    A master without replicas resumes without the operator. The server reports the loss until it restarts.
+    """
+    master = shard.master
+    if master is None or master.status is None or not master.status.data_lost:
+        return
+    if not shard.loss_recorded and master.pod.name not in shard.losses_reported:
+        draft.losses[shard.index] = (
+            f"Pod {master.pod.name} serves shard {shard.index} again, but its files lacked some or all of "
+            "its earlier writes."
+        )
+
+
 def record_discarded_writes(view: ClusterView, draft: Draft) -> None:
     """Report each loss that the ledger proves, or that a member has noticed in a full sync."""
     rows = view.seen.status.get("shards") or ()

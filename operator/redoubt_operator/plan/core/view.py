@@ -347,6 +347,10 @@ class Shard:
         return tuple(one for one in self.replicas if one.pod.uid in linked)
 
     @property
+    def unreachable(self) -> tuple[Server, ...]:
+        return tuple(server for server in self.servers if server.state is ServerState.UNREACHABLE)
+
+    @property
     def staying(self) -> tuple[Server, ...]:
         return tuple(server for server in self.servers if server.is_staying)
 

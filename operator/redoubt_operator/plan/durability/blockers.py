@@ -13,6 +13,7 @@ from redoubt_operator.plan.core.draft import Blocker, Draft
 from redoubt_operator.plan.core.messages import sentences
 from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Shard
 from redoubt_operator.plan.durability.reasons import Reason, reason_of
+from redoubt_operator.plan.failover.evidence import exporters, failover_candidate
 
 LOST_NODE_HINT: Final = (
     "If a replica's node is powered off and cannot return, run "
@@ -32,7 +33,7 @@ def report_blocked_master(view: ClusterView, shard: Shard, draft: Draft, now_s: 
     if master is None or master.status is None or not master.status.is_blocked:
         return
     if reason_of(master.status) is Reason.UNPROVEN:
-        report_refusal(view, shard, master, draft, now_s)
+        _report_refusal(view, shard, master, draft, now_s)
     elif not shard.is_empty and view.seen.status.get("phase") != "Creating":
         missing = _missing_members(shard, master)
         cause = f"the master is waiting for {missing}" if missing else master.status.synchronous_blocker
@@ -45,7 +46,17 @@ def report_blocked_master(view: ClusterView, shard: Shard, draft: Draft, now_s: 
         draft.block(Blocker(BlockerReason.WRITES_BLOCKED, evidence, hint, shard.index, is_transient=True))
 
 
-def report_refusal(view: ClusterView, shard: Shard, candidate: Server, draft: Draft, now_s: float) -> None:
+def report_missing_proof(view: ClusterView, shard: Shard, draft: Draft, now_s: float) -> None:
+    """Add a blocker if a shard without a master has no candidate, or its candidate has refused."""
+    candidate = failover_candidate(view, shard)
+    if candidate is not None and (exporters(shard) or not candidate.is_idle_master):
+        _report_refusal(view, shard, candidate, draft, now_s)
+    elif shard.is_complete:
+        evidence = f"No member or volume of shard {shard.index} has a current copy of its data."
+        draft.block(_promotion_unproven(view, shard, evidence, now_s))
+
+
+def _report_refusal(view: ClusterView, shard: Shard, candidate: Server, draft: Draft, now_s: float) -> None:
     """Add a blocker if the candidate's last attempt at a proof failed."""
     if reason_of(candidate.status) is not Reason.UNPROVEN:
         return
@@ -54,10 +65,10 @@ def report_refusal(view: ClusterView, shard: Shard, candidate: Server, draft: Dr
         f"Pod {candidate.pod.name} cannot prove that it has every acknowledged write of shard {shard.index}.",
         f"Some writes may exist only on {missing}." if missing else "Too many members have restarted.",
     )
-    draft.block(promotion_unproven(view, shard, evidence, now_s))
+    draft.block(_promotion_unproven(view, shard, evidence, now_s))
 
 
-def promotion_unproven(view: ClusterView, shard: Shard, evidence: str, now_s: float) -> Blocker:
+def _promotion_unproven(view: ClusterView, shard: Shard, evidence: str, now_s: float) -> Blocker:
     """Return the blocker that offers the override. It stalls when no other copy can return."""
     meta = view.seen.meta
     hint = sentences(

@@ -14,7 +14,7 @@ from redoubt_operator.model.names import ANNOTATION_ACCEPT_DATA_LOSS
 from redoubt_operator.model.timestamps import rfc3339, seconds
 from redoubt_operator.plan.core.draft import SOON_S, Draft, target
 from redoubt_operator.plan.core.view import ClusterView, Shard
-from redoubt_operator.plan.failover.promotion import newest_copy, promote_newest_copy, proof_of_master_death
+from redoubt_operator.plan.failover.evidence import newest_copy, proof_of_master_death
 from redoubt_operator.plan.failover.switchover import ACCEPTED, DONE, FAILED, REFUSED, REQUEST_LENGTH_MAX
 
 TIMEOUT_S: Final = 30.0  # Covers a change of the operator's leader.
@@ -37,17 +37,16 @@ def handle_override_request(view: ClusterView, draft: Draft, now_s: float) -> in
     return None
 
 
-def resume_without_proof(view: ClusterView, shard: Shard, draft: Draft) -> None:
-    """Waive the proof and promote the newest reachable copy. Without any copy, restart the shard empty."""
+def waive_proof(view: ClusterView, shard: Shard, draft: Draft) -> bool:
+    """Waive the proof of the newest reachable copy, or of all members if none has data. Return whether so."""
     chosen = shard.master or newest_copy(shard)
     if _may_have_hidden_master(view, shard) or (chosen is None and not shard.is_complete):
-        return
+        return False
     for server in shard.staying if chosen is None else (chosen,):
         if server.status is not None:
             because = f"Pod {server.pod.name} may lead shard {shard.index} without a proof, as requested."
             draft.do(AcceptDataLoss(target(server), because, shard.index))
-    if shard.master is None:
-        promote_newest_copy(view, shard, draft)
+    return True
 
 
 def _decide(view: ClusterView, request: str, draft: Draft) -> Row:

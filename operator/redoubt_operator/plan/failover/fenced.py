@@ -6,12 +6,13 @@ Everything here reads the record from the observed status, and never the record 
 from dataclasses import replace
 from typing import Final
 
-from redoubt_operator.model.actions import AssignMaster, ForceFailover, NameVoters
+from redoubt_operator.model.actions import NameVoters
 from redoubt_operator.model.observation import Member, Observation, Phase, Unknown
 from redoubt_operator.model.tie_breaker import Entry, Record, State, read_record
-from redoubt_operator.plan.core.draft import SOON_S, Draft, target
+from redoubt_operator.plan.core.draft import Draft, target
 from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Shard
-from redoubt_operator.plan.failover.voters import voter_ids
+from redoubt_operator.plan.failover.evidence import able_voters
+from redoubt_operator.plan.failover.quorum import votes_missing
 
 DEPOSED: Final = "the tie-breaker has excluded this master"
 
@@ -79,55 +80,17 @@ def _is_fenced(view: ClusterView, record: Record, server: Server) -> bool:
     return fence_state(view, record, entry) is State.FENCED
 
 
-def replace_fenced_master(view: ClusterView, shard: Shard, best: Server, draft: Draft) -> bool:
-    """Promote a replica if the shard's master is fenced. Return whether the master is."""
-    record = read_record(view.seen.status)
-    if best.status is None or best.node_id in record.excluded_ids or not is_rest_fenced(view, shard):
-        return False
-    draft.requeue(SOON_S)
-    if best.status.witnesses_version != record.version:
-        return True
-    because = (
-        f"Promoting Pod {best.pod.name}, the most up-to-date replica, because the master of shard "
-        f"{shard.index} is cut off and its lease has ended."
-    )
-    missing = _votes_missing(view, record)
-    if missing <= 0:
-        draft.do(ForceFailover(target(best), best.status.master_id, because, shard.index, record.version))
-    elif _assignments(view, draft) < missing:  # Any further assignment would compete with an election.
-        fence = shard.epoch_seen, view.seen.lease_transitions
-        draft.do(AssignMaster(target(best), *fence, because, False, shard.index, record.version))
-    return True
-
-
-def _votes_missing(view: ClusterView, record: Record) -> int:
-    voters = set(voter_ids(view) or view.owned)
-    running = {
-        one.node_id for one in view.servers if one.state in (ServerState.REACHABLE, ServerState.UNREACHABLE)
-    }
-    return len(voters) // 2 + 1 - len((voters & running) - record.excluded_ids)
-
-
-def _assignments(view: ClusterView, draft: Draft) -> int:
-    """Count the planned promotions, except those that a synchronous candidate keeps refusing."""
-    refusing = {one.pod.uid for one in view.servers if one.status and one.status.synchronous_blocker}
-    return sum(isinstance(one, AssignMaster) and one.target.uid not in refusing for one in draft.actions)
-
-
 def release_from_fenced_voters(view: ClusterView, shard: Shard, draft: Draft) -> None:
     """Clear the voter list of a master whose majority is fenced. The master goes last, as in voters.py."""
     master = shard.master
     if master is None or master.status is None or not master.status.voter_ids:
         return
-    record = read_record(view.seen.status)
-    if (
-        master.node_id in record.excluded_ids
-        or _votes_missing(view, record) <= 0
-        or not is_rest_fenced(view, shard)
-    ):
+    if master.node_id in read_record(view.seen.status).excluded_ids or not is_rest_fenced(view, shard):
+        return
+    if not votes_missing(view, able_voters(view, counts_unreachable=True)):
         return
     because = f"Pod {master.pod.name} continues without a majority, because the other voters are fenced."
-    fence = master.status.voters_version + 1, view.seen.lease_transitions
+    versions = master.status.voters_version + 1, view.seen.lease_transitions
     for server in sorted(shard.servers, key=lambda one: one is master):
         if server.status is not None:
-            draft.do(NameVoters(target(server), *fence, (), because, shard.index))
+            draft.do(NameVoters(target(server), *versions, (), because, shard.index))

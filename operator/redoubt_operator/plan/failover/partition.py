@@ -5,21 +5,11 @@ for that reason. The choice affects only availability, because leases make every
 """
 
 from collections.abc import Iterator
-from typing import Final
 
 from redoubt_operator.model.tie_breaker import Record, State
+from redoubt_operator.model.timers import ELECTED_MS, LASTING_MS, LOST_MS, NODE_TIMEOUT_MS, SYMPTOM_MS
 from redoubt_operator.plan.core.view import ClusterView, Server, Shard
-from redoubt_operator.plan.failover.voters import voter_ids
-
-FAILED_MS: Final = 3_000  # The node timeout. By then every member has reported the fault.
-# Once every member has reported, an earlier exclusion is in place by the time that the lease ends.
-LOST_MS: Final = 2_000
-# Packet loss and slow disks delay PONGs. An exclusion would stop the switchover that cures them.
-SYMPTOM_MS: Final = 6_000
-ELECTED_MS: Final = 9_000  # An election that seemed possible would have succeeded by then.
-LASTING_MS: Final = (
-    30_000  # A lost member is then excluded anyway, so that the rest can survive another fault.
-)
+from redoubt_operator.plan.failover.quorum import voters, votes_missing
 
 
 def broken_links(view: ClusterView) -> dict[frozenset[str], int]:
@@ -53,9 +43,7 @@ class Partition:
             for one in self.unreachable
             if all(frozenset((one, other)) in self.links for other in reachable)
         )
-        voters = set(voter_ids(view) or view.owned)
-        self.quorum = len(voters) // 2 + 1
-        self.voters = (voters & {one.node_id for one in view.servers}) - record.excluded_ids
+        self.voters = (voters(view) & {one.node_id for one in view.servers}) - record.excluded_ids
 
     def losing_side(self) -> frozenset[str]:
         """Return the node IDs to exclude now."""
@@ -69,7 +57,7 @@ class Partition:
         ]
         starving = [one.node_id for _, one in masters if one.status is not None and self._lacks_witness(one)]
         is_reported = self.lost == self.unreachable and self._explains_all(self.lost)
-        is_due = self.age_ms >= (LOST_MS if is_reported else FAILED_MS)
+        is_due = self.age_ms >= (LOST_MS if is_reported else NODE_TIMEOUT_MS)
         stuck = [shard for shard, one in masters if is_due and self._is_stuck(shard, one)]
         for side in sorted(filter(self._explains_all, self._sides()), key=self._cost):
             if any(one not in side for one in starving):
@@ -79,7 +67,7 @@ class Partition:
                     return side
                 if not stuck:
                     return side if self.age_ms >= LASTING_MS and side <= self.lost else frozenset()
-        if starving and self.age_ms >= FAILED_MS:
+        if starving and self.age_ms >= NODE_TIMEOUT_MS:
             # No side can be fenced, but a master can always be released from its witnesses.
             witnesses = self.record.witnesses(self.entries[starving[0]])
             return frozenset(one for one in witnesses if not self._are_linked(one, starving[0]))
@@ -93,6 +81,9 @@ class Partition:
     def _are_linked(self, first: str, second: str) -> bool:
         return not (first in self.lost or second in self.lost or frozenset((first, second)) in self.links)
 
+    def _voters_linked_to(self, server: Server) -> set[str]:
+        return {one for one in self.voters if self._are_linked(one, server.node_id)}
+
     def _lacks_witness(self, server: Server) -> bool:
         witnesses = self.record.witnesses(self.entries[server.node_id])
         cut = [one for one in witnesses if not self._are_linked(one, server.node_id)]
@@ -102,11 +93,11 @@ class Partition:
 
     def _is_stuck(self, shard: Shard, master: Server) -> bool:
         """Return whether a master cannot serve, and no replica can be elected in its place."""
-        confirming = {one for one in self.voters if self._are_linked(one, master.node_id)}
-        if len(confirming) >= self.quorum and not self._lacks_witness(master):
+        confirming = self._voters_linked_to(master)
+        if not votes_missing(self.view, confirming) and not self._lacks_witness(master):
             return False
-        return self.age_ms >= ELECTED_MS or not any(
-            sum(self._are_linked(one, replica.node_id) for one in self.voters - confirming) >= self.quorum
+        return self.age_ms >= ELECTED_MS or all(
+            votes_missing(self.view, self._voters_linked_to(replica) - confirming)
             for replica in shard.replicas
             if replica.node_id in self.servers and not self._lacks_witness(replica)
         )

@@ -1,7 +1,7 @@
 """Maintain `status.tieBreaker`, and send each member its part of that record.
 
 A plan sends the record that it has read, and writes the next one. Every decision is therefore stored before a
-server learns of it. partition.py chooses whom to exclude, and fenced.py promotes.
+server learns of it. partition.py chooses whom to exclude, and fenced.py proves the fence.
 
 docs/decisions/0055-kubernetes-breaks-ties.md gives the rules and their reasons.
 """
@@ -13,12 +13,13 @@ from typing import Final
 from redoubt_operator.model.actions import NameWitnesses, RecordEvent
 from redoubt_operator.model.observation import Phase
 from redoubt_operator.model.tie_breaker import Entry, Record, State, format_record, read_record
+from redoubt_operator.model.timers import ELECTED_MS
 from redoubt_operator.plan.core.draft import SOON_S, UNHURRIED_S, WAITING_S, Draft, target
 from redoubt_operator.plan.core.messages import named
 from redoubt_operator.plan.core.view import ClusterView, Server, ServerState
 from redoubt_operator.plan.failover.candidates import zone_of
 from redoubt_operator.plan.failover.fenced import fence_state, is_deposed
-from redoubt_operator.plan.failover.partition import ELECTED_MS, Partition, broken_links
+from redoubt_operator.plan.failover.partition import Partition, broken_links
 from redoubt_operator.resource.spec import ClusterSpec
 
 MEMBERS_MAX: Final = 100  # The server's FEW_NODES. In a larger cluster, members do not ping all their peers.
@@ -71,9 +72,11 @@ def _send(view: ClusterView, record: Record, draft: Draft) -> None:
         is_behind = status.witnesses_version < record.version or (lacking and lacking & server.known_ids)
         if is_behind and not server.is_busy:
             because = f"Pod {server.pod.name} needs version {record.version} of status.tieBreaker."
-            fence = record.version, view.seen.lease_transitions
+            versions = record.version, view.seen.lease_transitions
             draft.actions.append(
-                NameWitnesses(target(server), *fence, tuple(sorted(wanted)), excluded, because, server.shard)
+                NameWitnesses(
+                    target(server), *versions, tuple(sorted(wanted)), excluded, because, server.shard
+                )
             )
             draft.requeue(SOON_S)
 

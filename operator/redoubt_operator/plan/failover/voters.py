@@ -1,7 +1,7 @@
 """Maintain the voter list with which three or more members of a Replicated cluster elect their master.
 
 With a voter list, the members replace a dead or unreachable master even while no operator runs. Fewer members
-cannot distinguish a dead master from a network partition, so the operator decides (promotion.py).
+cannot distinguish a dead master from a network partition, so the operator decides (next_master.py).
 
 The operator can crash after any command. The master therefore gets a list first and loses the list last: the
 replicas must never be able to elect a master while the current master accepts writes without a majority. A
@@ -11,16 +11,12 @@ while its list is older than the master's.
 The server side is REDOUBT VOTERS (docs/development/protocol-extensions.md).
 """
 
-from typing import Final
-
 from redoubt_operator.model.actions import NameVoters
-from redoubt_operator.model.observation import MemberStatus
 from redoubt_operator.plan.core.draft import Draft, target
 from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Shard
+from redoubt_operator.plan.failover.quorum import VOTERS_MIN, votes_missing
 from redoubt_operator.resource.spec import ClusterSpec
 from redoubt_operator.resource.topology import Topology
-
-VOTERS_MIN: Final = 3  # With fewer voters, a majority needs every voter.
 
 
 def reconcile_voters(spec: ClusterSpec, view: ClusterView, shard: Shard, draft: Draft) -> None:
@@ -39,7 +35,7 @@ def reconcile_voters(spec: ClusterSpec, view: ClusterView, shard: Shard, draft: 
     because = (
         "The topology is changing to Cluster."
         if draft.ends_voting
-        else _why_outdated(shard, master, listed, is_whole)
+        else _why_outdated(view, shard, master, listed, is_whole)
     )
     if newest > version:
         _clear_voters(
@@ -65,18 +61,9 @@ def reconcile_voters(spec: ClusterSpec, view: ClusterView, shard: Shard, draft: 
             )
 
 
-def voter_ids(view: ClusterView) -> tuple[str, ...]:
-    """Return the newest observed voter list. With an empty list, the masters that own slots vote."""
-    statuses = [one.status for one in view.servers if one.status is not None]
-    newest = max(statuses, key=_voters_version, default=None)
-    return () if newest is None else newest.voter_ids
-
-
-def _voters_version(status: MemberStatus) -> int:
-    return status.voters_version
-
-
-def _why_outdated(shard: Shard, master: Server, listed: tuple[str, ...], is_whole: bool) -> str:
+def _why_outdated(
+    view: ClusterView, shard: Shard, master: Server, listed: tuple[str, ...], is_whole: bool
+) -> str:
     """Explain why the voter list must be cleared, or return ""."""
     present = {one.node_id: one for one in shard.servers if _has_its_id(one)}
     gone = [node_id for node_id in listed if node_id not in present]
@@ -85,7 +72,7 @@ def _why_outdated(shard: Shard, master: Server, listed: tuple[str, ...], is_whol
     if any(one.status is not None and one.status.voters_version < 0 for one in present.values()):
         return "A member runs an older server version that cannot vote."
     heard = [node_id for node_id in listed if present[node_id].state is ServerState.REACHABLE]
-    if len(heard) <= len(listed) // 2 and master.status is not None and not master.status.cluster_ok:
+    if votes_missing(view, heard) and master.status is not None and not master.status.cluster_ok:
         return f"{len(listed) - len(heard)} of {len(listed)} voters are down, so the master rejects writes."
     if is_whole and {one.node_id for one in shard.servers} != set(listed):
         return "The members no longer match the voter list."

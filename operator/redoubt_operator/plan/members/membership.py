@@ -16,6 +16,7 @@ from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.conditions import ReplicationHealthy, SlotsCovered
 from redoubt_operator.model.observation import MemberStatus, Phase, Role, Unknown
 from redoubt_operator.model.slots import SlotRange
+from redoubt_operator.model.timers import IN_SYNC_MS
 from redoubt_operator.plan.core.conditions import age_s, previous_condition
 from redoubt_operator.plan.core.draft import WAITING_S, Blocker, Draft, target
 from redoubt_operator.plan.core.slot_ownership import covers
@@ -28,7 +29,6 @@ LAGGING_ROLE: Final = "late-replica"
 """The role label of a replica that must get no reads, for example because it exceeds `maxReplicaLag`."""
 JOIN_TIMEOUT_S: Final = 15.0  # Joining takes a few reconciles, even on a busy node.
 LAG_CHECK_S: Final = 5.0  # Interval between checks of the replication lag.
-RECONNECT_MS: Final = 5_000  # A master counts a replica as in sync for as long without a confirmation.
 
 
 def assign_replicas(view: ClusterView, shard: Shard, master: Server, draft: Draft) -> None:
@@ -236,7 +236,7 @@ def _is_cut_off(shard: Shard, server: Server) -> bool:
     # the Service for that moment.
     if status.link_up:
         return status.may_be_stale or (master.status.confirming_count or 0) < master.status.linked_replicas
-    return server.is_synced_replica and status.link_down_ms >= RECONNECT_MS
+    return server.is_synced_replica and status.link_down_ms >= IN_SYNC_MS
 
 
 def _fails_reads(server: Server) -> bool:

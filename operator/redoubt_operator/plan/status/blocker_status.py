@@ -9,10 +9,10 @@ from typing import Any, Final
 from redoubt_operator.model.blocker_type import Priority
 from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.observation import Observation
+from redoubt_operator.model.timers import RETURN_S
 from redoubt_operator.plan.core.conditions import slots_covered, unavailable_s
 from redoubt_operator.plan.core.draft import Blocker, Draft
 from redoubt_operator.plan.core.view import ClusterView
-from redoubt_operator.plan.failover.promotion import STARTUP_S
 from redoubt_operator.plan.scaling.hibernation import HIBERNATED, HIBERNATING, WAKING
 
 BLOCKERS_MAX: Final = 20
@@ -21,7 +21,7 @@ BLOCKERS_MAX: Final = 20
 def visible_blockers(draft: Draft, seen: Observation, now_s: float) -> list[Blocker]:
     """Return the blockers whose grace period has ended, in order and without duplicates."""
     not_ready_s = unavailable_s(seen, now_s)
-    is_waking = seen.status.get("phase") in (HIBERNATING, HIBERNATED, WAKING) and not_ready_s < STARTUP_S
+    is_waking = seen.status.get("phase") in (HIBERNATING, HIBERNATED, WAKING) and not_ready_s < RETURN_S
     shown: list[Blocker] = []
     for one in draft.blockers:
         if is_waking and one.reason is BlockerReason.COPIES_NOT_SEEN:

@@ -10,8 +10,8 @@ from redoubt_operator.kubectl.cluster_page import durability_line
 from redoubt_operator.model import actions as do
 from redoubt_operator.model.names import Key
 from redoubt_operator.model.observation import MemberStatus
-from redoubt_operator.plan.durability.proven_failover import TURN_S
 from redoubt_operator.plan.durability.reasons import Reason, reason_of
+from redoubt_operator.plan.failover.next_master import TURN_S
 from redoubt_operator.plan.planner import plan
 from redoubt_operator.resource.durability import DURABILITY_DIRECTIVES, Durability, DurabilityMode
 from redoubt_operator.telemetry.metrics import Metrics

@@ -27,7 +27,8 @@ from redoubt_operator.model.observation import (
 )
 from redoubt_operator.model.timestamps import rfc3339
 from redoubt_operator.plan.core.view_builder import build_view
-from redoubt_operator.plan.failover.promotion import has_quorum
+from redoubt_operator.plan.failover.evidence import able_voters
+from redoubt_operator.plan.failover.quorum import votes_missing
 from redoubt_operator.plan.planner import plan
 from redoubt_operator.resource.spec import ClusterSpec
 from testbed.data_plane.model import Line
@@ -534,4 +535,5 @@ def test_masters_that_were_restarted_count_as_voters() -> None:
     assert not isinstance(seen.pods, Unknown) and not isinstance(seen.claims, Unknown)
     view = build_view(world.spec, seen, seen.pods, seen.claims)
     assert sum(one.is_serving_master for one in view.servers) == 1
-    assert has_quorum(view, world.now_s + 600), "with the two that yield they are three of three"
+    able = able_voters(view, counts_unreachable=False)
+    assert not votes_missing(view, able), "with the two that yield they are three of three"

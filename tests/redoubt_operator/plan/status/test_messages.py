@@ -7,10 +7,10 @@ import pytest
 from redoubt_operator.act.events import NOTE_LENGTH_MAX
 from redoubt_operator.model.actions import SetConfig
 from redoubt_operator.model.sample import Sample
+from redoubt_operator.model.timers import RETURN_S
 from redoubt_operator.observe.samples import History, read_series
 from redoubt_operator.observe.scrapes import summarize
 from redoubt_operator.plan.core.messages import SUMMARY_LENGTH_MAX, abridged, counted, named, sentences
-from redoubt_operator.plan.failover.promotion import STARTUP_S
 from tests.redoubt_operator.views import blockers, message, rounds
 from tests.redoubt_operator.world import SMALL, World, running
 
@@ -111,7 +111,7 @@ def test_a_normal_wake_reports_no_blocker_and_a_stuck_one_does():
     wait_with_pending_pod(world, 20.0)
     assert (world.status["phase"], blockers(world)) == ("Waking", {})
     assert [one for one in world.events if one.kind == "Warning"] == []
-    wait_with_pending_pod(world, STARTUP_S)
+    wait_with_pending_pod(world, RETURN_S)
     assert "has not started on volume" in blockers(world)["CopiesNotSeen"]
 
 
@@ -121,7 +121,7 @@ def test_no_hint_deletes_a_volume_while_its_pod_may_still_start():
     world.delete("demo-0-0", is_forced=True)
     wait_with_pending_pod(world, 20.0)
     assert "delete" not in hint_of_unseen_copies(world)
-    wait_with_pending_pod(world, STARTUP_S)
+    wait_with_pending_pod(world, RETURN_S)
     assert "` loses any data that only this volume has." in hint_of_unseen_copies(world)
 
 
