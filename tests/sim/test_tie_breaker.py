@@ -6,10 +6,12 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import partial
 from typing import Any, Final
 
 import pytest
 
+from redoubt.cluster.failover.witness_lease import REVOKED_MS
 from redoubt.resp.replies import ErrorReply
 from redoubt_operator.model import actions as do
 from redoubt_operator.model.names import ANNOTATION_PAUSED
@@ -194,6 +196,64 @@ def test_a_restarted_replica_is_a_witness_again() -> None:
     pair.world.run(4_000)
     pair.isolate(pair.near)
     recover(pair, [pair.master], WITHOUT_QUORUM_MS)
+
+
+def lose_zone_and_restart(count: int, shards: list[int], after_ms: int, fault: str) -> tuple[Machines, int]:
+    """Power off the zone of all masters, and restart the replicas of these shards meanwhile."""
+    stage, zone = Machines(0, count, 1, "ab"), ["machine-0"]
+    stage.gather_masters(zone)
+    lost, began_ms = stage.addresses_on(zone), stage.world.now_ms
+    stage.power_off(zone)
+    stage.world.run(after_ms)
+    for name in [one.pod.name for shard in shards for one in stage.pods_of(shard) if one.address not in lost]:
+        getattr(stage.kubernetes, fault)(name)
+        if fault == "hold":
+            stage.world.after(1_500, partial(stage.kubernetes.release, name))
+    stage.world.run(14_000)
+    return stage, stage.writers.longest_pause_ms(0, began_ms, lost)
+
+
+@pytest.mark.parametrize(("after_ms", "fault"), [(300, "hold"), (4_000, "hold"), (2_500, "delete")])
+def test_a_witness_that_restarts_only_delays_the_fence(after_ms: int, fault: str) -> None:
+    stage, pause_ms = lose_zone_and_restart(3, [1], after_ms, fault)
+    # The new process cannot know when its predecessor last renewed a lease, and waits for a whole one.
+    assert after_ms + REVOKED_MS < pause_ms < after_ms + 2 * REVOKED_MS
+    stage.repair()
+    stage.wait_healthy()
+    stage.wait_armed()
+
+
+def test_a_shard_that_waits_for_its_copies_says_that_the_other_shard_needs_it() -> None:
+    stage, _ = lose_zone_and_restart(2, [1], 2_500, "hold")
+    assert stage.states().count("Fenced") == 2
+    [hint] = [one["hint"] for one in stage.kubernetes.status["blockers"] if one["reason"] == "CopiesNotSeen"]
+    assert "the other masters have no majority" in hint and "kubectl delete pod" in hint
+
+
+def test_a_master_that_may_have_seen_all_its_witnesses_exit_is_not_fenced() -> None:
+    stage, _ = lose_zone_and_restart(2, [0, 1], 2_500, "hold")
+    assert stage.states().count("Excluded") == 2 and "Fenced" not in stage.states()
+
+
+def test_a_witness_that_is_gone_for_good_voids_the_fence() -> None:
+    stage = Machines(0, 2, 1, "abb")
+    stage.gather_masters(["machine-0"])
+    stage.power_off(["machine-0"])
+    stage.world.run_until(lambda: "Fencing" in stage.states(), LONG_MS)
+    witness = next(one for one in stage.pods_of(1) if one.pod.node != "machine-0")
+    stage.kubernetes.delete_claim(witness.pod.claim)
+    stage.kubernetes.delete(witness.pod.name, grace_ms=0)
+    stage.world.run(LONG_MS)
+    assert stage.states().count("Excluded") == 2 and "Fenced" not in stage.states()
+
+
+@pytest.mark.parametrize(
+    ("replicas", "zones", "is_noted"), [(2, "aab", True), (2, "abc", False), (1, "ab", False)]
+)
+def test_the_status_says_when_a_quorum_needs_the_operator(replicas: int, zones: str, is_noted: bool) -> None:
+    stage = Machines(0, 1, replicas, zones, topology="Replicated")
+    notes = " ".join(stage.kubernetes.status.get("notes", ()))
+    assert ("two failure domains, a and b" in notes and "tieBreaker" in notes) == is_noted
 
 
 def test_a_master_without_witness_and_operator_pauses_until_it_is_released_by_hand() -> None:

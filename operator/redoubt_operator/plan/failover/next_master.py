@@ -152,7 +152,10 @@ def _waits_for_volumes(view: ClusterView) -> bool:
 def _copies_not_seen(view: ClusterView, shard: Shard, now_s: float) -> Wait:
     # No hint mentions deleting a volume while its Pod may still be starting.
     overdue = shard.unmounted if unavailable_s(view.seen, now_s) >= RETURN_S else ()
+    is_serving = any(one.master is not None for one in view.shards)
+    is_needed = is_serving and votes_missing(view, evidence.able_voters(view, counts_unreachable=False))
     hint = sentences(
+        "Without this shard, the other masters have no majority and answer CLUSTERDOWN." if is_needed else "",
         "The operator promotes the member with the newest data after it has checked every copy.",
         "A replica that returns without a restart can be elected first." if shard.unreachable else "",
         deletion_hint(shard, shard.unreachable, overdue),

@@ -11,6 +11,7 @@ from dataclasses import replace
 from typing import Final
 
 from redoubt_operator.model.actions import NameWitnesses, RecordEvent
+from redoubt_operator.model.names import pod_name
 from redoubt_operator.model.observation import Phase
 from redoubt_operator.model.tie_breaker import Entry, Record, State, format_record, read_record
 from redoubt_operator.model.timers import ELECTED_MS
@@ -20,9 +21,11 @@ from redoubt_operator.plan.core.view import ClusterView, Server, ServerState
 from redoubt_operator.plan.failover.candidates import zone_of
 from redoubt_operator.plan.failover.fenced import fence_state, is_deposed
 from redoubt_operator.plan.failover.partition import Partition, broken_links
+from redoubt_operator.plan.failover.quorum import VOTERS_MIN, voters
 from redoubt_operator.resource.spec import ClusterSpec
 
 MEMBERS_MAX: Final = 100  # The server's FEW_NODES. In a larger cluster, members do not ping all their peers.
+DOMAINS_MIN: Final = 3  # With fewer, a replica loses all its witnesses with its master's domain.
 WATCHING_S: Final = 0.2  # While a fault is new, the decision depends on its age.
 
 
@@ -41,11 +44,21 @@ def reconcile_tie_breaker(spec: ClusterSpec, view: ClusterView, draft: Draft) ->
         draft.requeue(SOON_S)
 
 
-def tie_breaker_note(spec: ClusterSpec) -> str:
-    """Return the note for a cluster that is too large for the tie-breaker, or ""."""
+def tie_breaker_note(spec: ClusterSpec, view: ClusterView) -> str:
+    """Return a limitation of the tie-breaker that users would not expect in this layout, or ""."""
     if spec.failover.tie_breaker and spec.replicas_per_shard and not _is_wanted(spec):
         return f"The tie-breaker is off, because the cluster has more than {MEMBERS_MAX} members."
-    return ""
+    entries = read_record(view.seen.status).entries
+    domains = sorted({one.domain for one in entries})
+    is_whole = len(entries) >= spec.shards * spec.members_per_shard  # A restarting member is not listed.
+    if not is_whole or len(domains) != DOMAINS_MIN - 1 or len(voters(view)) < VOTERS_MIN:
+        return ""
+    return (
+        f"The members run in only two failure domains, {domains[0]} and {domains[1]}. If one is lost, a "
+        "failover needs a running operator, although the cluster has a quorum. To avoid that, spread the "
+        "members over three zones, or set spec.failover.tieBreaker to false. Without the tie-breaker, losing "
+        "the domain with most voters stops the cluster until Kubernetes proves the failure."
+    )
 
 
 def _is_wanted(spec: ClusterSpec) -> bool:
@@ -86,17 +99,19 @@ def _next_record(spec: ClusterSpec, view: ClusterView, stored: Record, draft: Dr
     is_on = _is_wanted(spec) and all(
         one.status is None or one.status.witnesses_version >= 0 for one in view.servers
     )
+    stopped = {one.node_id for one in stored.active if not _is_running(one, servers.get(one.node_id))}
     entries = [
         replace(one, state=_observed_state(view, stored, one, servers.get(one.node_id)))
         for one in stored.entries
         if (
             _may_return(view, one)
             if one.is_excluded
-            else is_on and _is_running(one, servers.get(one.node_id))
+            else is_on and (one.node_id not in stopped or _is_awaited(view, stored, one))
         )
     ]
     record = _revised(stored, entries)
-    partition = Partition(view, record)
+    running = tuple(one for one in record.entries if one.node_id not in stopped)
+    partition = Partition(view, replace(record, entries=running))
     fencing = [one for one in record.entries if one.state is State.FENCING]
     if partition.links:
         draft.requeue(WATCHING_S if partition.age_ms <= ELECTED_MS else UNHURRIED_S)
@@ -105,7 +120,7 @@ def _next_record(spec: ClusterSpec, view: ClusterView, stored: Record, draft: Dr
         for one in partition.servers.values()
     ):
         draft.requeue(WAITING_S)  # No member reports when a slow link has become a broken one.
-    if fencing and not partition.unreachable:
+    if fencing and all(one.node_id in servers and servers[one.node_id].status for one in record.active):
         draft.requeue(SOON_S)
     if side := partition.losing_side():
         return _revised(stored, _exclude(view, record, side, draft))
@@ -149,6 +164,31 @@ def _is_running(entry: Entry, server: Server | None) -> bool:
     if server is None or server.pod.uid != entry.pod_uid:
         return False
     return server.state is ServerState.UNREACHABLE or _has_role(server)
+
+
+def _is_awaited(view: ClusterView, record: Record, witness: Entry) -> bool:
+    """Return whether a stopped witness must stay in the record, because a fence may need its report.
+
+    The witness may have renewed a lease just before it stopped, and may renew it again after a restart.
+    Its removal would therefore void the fence of every member that cannot confirm its new witnesses.
+    """
+    holders = {one.node_id: one.state for one in record.entries if witness.node_id in record.witnesses(one)}
+    active = [one for one in view.servers if holders.get(one.node_id) is State.ARMED]
+    affected = (one.status for one in view.servers if one.node_id == witness.node_id or one in active)
+    if any(one and one.is_serving and one.lease_expired for one in affected):
+        return False  # The removal lets that master write again.
+    is_needed = State.FENCING in holders.values() or any(
+        one.state is ServerState.UNREACHABLE for one in active
+    )
+    return is_needed and _may_restart(view, witness)
+
+
+def _may_restart(view: ClusterView, entry: Entry) -> bool:
+    """Return whether a member can run again under its node ID, which is stored with its data."""
+    if server := next((one for one in view.servers if one.pod.name == entry.pod), None):
+        return server.state is not ServerState.LOST and server.node_id in ("", entry.node_id)
+    members = ((shard.index, one.serial or 0) for shard in view.shards for one in shard.unmounted)
+    return any(pod_name(view.seen.meta.name, *one) == entry.pod for one in members)
 
 
 def _has_role(server: Server) -> bool:

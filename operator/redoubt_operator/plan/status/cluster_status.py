@@ -190,7 +190,7 @@ def _notes(spec: ClusterSpec, view: ClusterView) -> list[str]:
     """Return the limitations that do not block the operator."""
     notes = (
         NODES_UNREADABLE if view.nodes is None else "",
-        tie_breaker_note(spec),
+        tie_breaker_note(spec, view),
         rotation_note(spec, view.seen),
         connection_secret_note(view.seen),
         *optional_secret_notes(view),
