@@ -64,13 +64,18 @@ class Network:
 
     def heal(self) -> None:
         """End every partition and all packet loss, and deliver the held events."""
-        self.cuts.clear()
         self.losses.clear()
-        held, self.held = self.held, []
-        for _pair, event in held:
+        self.set_cuts(set())
+
+    def set_cuts(self, cuts: set[tuple[str, str]]) -> None:
+        """Replace the partitions, and deliver the events that no partition holds any longer."""
+        self.cuts = cuts
+        released = [event for pair, event in self.held if pair not in cuts]
+        self.held = [(pair, event) for pair, event in self.held if pair in cuts]
+        for event in released:
             self.after(0, event)
-        if held:  # Data that is due in this millisecond was sent later, and TCP does not reorder.
-            self._events[self.now_ms].rotate(len(held))
+        if released:  # Data that is due in this millisecond was sent later, and TCP does not reorder.
+            self._events[self.now_ms].rotate(len(released))
 
     # -- time
 

@@ -90,10 +90,15 @@ class PodProcess(ProcessHook):
 
 
 class PodWorld(World):
-    """With `steps_clocks`, the system clocks are also set forward and back."""
+    """With `steps_clocks`, the system clocks are also set forward and back.
 
-    def __init__(self, seed: int, steps_clocks: bool = False) -> None:
+    Without `is_full`, the servers have no limits, and no link fills up.
+    """
+
+    def __init__(self, seed: int, steps_clocks: bool = False, is_full: bool = True) -> None:
         super().__init__(seed)
+        self.is_full = is_full
+        self.bursts = 0
         self.costs = Random(f"costs {seed}")
         self.steps_clocks = steps_clocks
         self._nodes: list[Node] = []
@@ -107,14 +112,18 @@ class PodWorld(World):
         return Counter(one.name for one in REASONS if any(own[one.index].total_ms(0) for own in times))
 
     def default_directives(self) -> dict[str, str]:
-        return pod_directives()
+        return pod_directives() if self.is_full else {}
+
+    def create_process(self, host: Host) -> PodProcess:
+        return PodProcess(self, host)
 
     def create_node(self, host: Host, config: Config, random: Random) -> Node:
-        process = PodProcess(self, host)
+        process = self.create_process(host)
         node = Node(config, random, host.clock.read(self.now_ms), process.clock_us)
         node.state.process = process
         self._nodes.append(node)
-        self._plan_gaps(host, node)
+        if self.is_full:
+            self._plan_gaps(host, node)
         if self.steps_clocks:
             self._step_clock(host, node)
         return node
@@ -134,7 +143,7 @@ class PodWorld(World):
         node.state.memory.unmeasured_bytes_left = -1  # as after the writes that leave such gaps
 
     def send(self, client: End, data: bytes) -> None:
-        host = client.other.host
+        host = client.other.host if self.is_full else None
         if host is not None and host.node is not None and self.costs.random() < GAPS_REQUEST_SHARE:
             self._open_gaps(host.node)
         super().send(client, data)
@@ -148,7 +157,8 @@ class PodWorld(World):
         super()._send(near, data)
         link = near.link
         if (
-            isinstance(link, Session)
+            self.is_full
+            and isinstance(link, Session)
             and link.is_replica
             and near not in self._backed_up
             and self._is_stalled(near)
@@ -166,6 +176,7 @@ class PodWorld(World):
             return
         key = next((one for one in BURST_KEYS if cluster.topology.myself.slots >> key_slot(one) & 1), None)
         if key is not None and (client := self.connect(host.address)) is not None:
+            self.bursts += 1
             commands = [[b"MULTI"], [b"SET", key, bytes(MIB)], [b"DEL", key], [b"EXEC"]]
             request = b"".join(map(encode_command, commands))
             for number in range(BURST_WRITES):

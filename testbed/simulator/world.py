@@ -309,19 +309,21 @@ class World(Network):
 
     def _flush(self, host: Host, node: Node, is_held: bool) -> None:
         for number, lane in enumerate(node.state.dirty_lanes):
-            if not lane or (number == LANE_CLIENT and is_held):
-                continue
-            links, lane[:] = list(lane), []
-            for link in links:
-                link.is_dirty = False
-                data = b"".join(link.out)
-                link.out.clear()
-                end = link.handle
-                if isinstance(end, End) and not end.is_closed:
-                    if data:
-                        self._send(end, data)
-                    if link.closes_after_flush:
-                        self._close(end)
+            if lane and not (number == LANE_CLIENT and is_held):
+                self._flush_lane(lane)
+
+    def _flush_lane(self, lane: list[Link]) -> None:
+        links, lane[:] = list(lane), []
+        for link in links:
+            link.is_dirty = False
+            data = b"".join(link.out)
+            link.out.clear()
+            end = link.handle
+            if isinstance(end, End) and not end.is_closed:
+                if data:
+                    self._send(end, data)
+                if link.closes_after_flush:
+                    self._close(end)
 
     def _fulfil(self, host: Host, node: Node, effect: Effect) -> None:
         if isinstance(effect, Dial):
@@ -453,10 +455,8 @@ class World(Network):
         kind = {CLIENT_PORT: LISTEN_CLIENT, BUS_PORT: LISTEN_BUS}.get(dial.port)
 
         def fail(is_refused: bool) -> None:
-            if host.node is not None and host.incarnation == incarnation and not dial.link.is_closed:
-                dial.link.is_closed = True
-                host.node.failed(dial.link, is_refused, host.clock.read(self.now_ms))
-                self._turn(host)
+            if host.incarnation == incarnation:
+                self._fail_dial(host, dial.link, is_refused)
 
         def connect(waited_ms: int = 0) -> None:
             if host.node is None or host.incarnation != incarnation or dial.link.is_closed:
@@ -465,12 +465,21 @@ class World(Network):
                 retry_ms = 2 * waited_ms + SYN_RETRY_MS
                 event = partial(connect, retry_ms) if retry_ms < dial.timeout_ms else partial(fail, False)
                 self.after(min(retry_ms, dial.timeout_ms) - waited_ms, event)
-            elif kind is None or kind not in target.listening or target.node is None:
+            elif kind is None or not self._accepts(host.address, target, kind):
                 self.after(self._latency_ms(), lambda: fail(True))
             else:
                 self._connect(host, target, kind, dial.link)
 
         self.after(self._latency_ms() + self._retransmission_ms(host.address, dial.host), connect)
+
+    def _accepts(self, origin: str, target: Host, kind: int) -> bool:
+        return target.node is not None and kind in target.listening
+
+    def _fail_dial(self, host: Host, link: Link, is_refused: bool) -> None:
+        if host.node is not None and not link.is_closed:
+            link.is_closed = True
+            host.node.failed(link, is_refused, host.clock.read(self.now_ms))
+            self._turn(host)
 
     def _connect(self, host: Host, target: Host, kind: int, link: Link) -> None:
         near, far = End(host, link), End(target, None)
@@ -503,7 +512,7 @@ class World(Network):
     def connect(self, address: str, kind: int = LISTEN_CLIENT, origin: str = CLIENTS) -> End | None:
         """Open a client connection to a host. Return None if the host refuses. Cuts apply to `origin`."""
         target = self.hosts.get(address)
-        if target is None or target.node is None or LISTEN_CLIENT not in target.listening:
+        if target is None or not self._accepts(origin, target, LISTEN_CLIENT):
             return None
         near, far = End(None, None), End(target, None)
         near.address = origin

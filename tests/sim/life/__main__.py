@@ -1,0 +1,95 @@
+"""One simulation of a cluster's life: random specs, workloads, operations and overlapping faults.
+
+    python -m tests.sim.life --seeds 100 --first 0      check seeds
+    python -m tests.sim.life --shrink 17                print the fewest steps with which seed 17 fails
+    python -m tests.sim.life --play FILE [--rewrite]    play transcripts, and update their expected output
+
+The servers and the planner are the real code. Read `steps.py` first, which has the table of steps.
+"""
+
+from __future__ import annotations
+
+import argparse
+import gc
+import logging
+import time
+from collections import Counter
+from pathlib import Path
+
+from testbed.simulator.hash_seed import pin_hash_seed
+from tests.sim.life.runs import draw, play, shrink, undrawn_pairs
+from tests.sim.life.transcripts import replay, transcript_of
+
+PAIRS_SHOWN_MAX = 20
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description="Check random lives of a cluster, or play transcripts.")
+    add = parser.add_argument
+    add("--seeds", type=int, default=100, help="Number of seeds.")
+    add("--first", type=int, default=0, help="First seed.")
+    add(
+        "--shrink", type=int, nargs="+", metavar="SEED", help="Print the shortest transcripts of these seeds."
+    )
+    add("--no-shrink", action="store_true", help="Print only one line for each failed seed.")
+    add("--stop", action="store_true", help="Stop at the first failed seed.")
+    add("--porcupine", action="store_true", help="Also check synchronous shards with Porcupine.")
+    add("--play", type=Path, nargs="+", metavar="FILE", help="Play transcripts with the seed in --first.")
+    add("--rewrite", action="store_true", help="Replace the expected output in the files of --play.")
+    add("--log", action="store_true", help="Print the steps, the operator's actions and the servers' logs.")
+    options = parser.parse_args()
+    if options.log:
+        logging.basicConfig(level=logging.INFO, handlers=[logging.NullHandler()])
+    else:
+        logging.disable()
+    gc.freeze()
+    gc.set_threshold(100_000)  # Frequent collections would slow the run.
+    failures = _play_files(options) if options.play else _check_seeds(options)
+    raise SystemExit(int(failures > 0))
+
+
+def _play_files(options: argparse.Namespace) -> int:
+    failures = 0
+    for path in options.play:
+        expected = path.read_text()
+        actual = replay(expected, options.first)
+        if actual != expected:
+            print(f"{path}:\n{actual}", flush=True)
+            failures += not options.rewrite
+            if options.rewrite:
+                path.write_text(actual)
+    return failures
+
+
+def _check_seeds(options: argparse.Namespace) -> int:
+    failures, overlaps, deliveries, runs = Counter[str](), Counter[int](), 0, []
+    for seed in options.shrink or range(options.first, options.first + options.seeds):
+        runs.append(steps := draw(seed))
+        outcome = play(steps, options.porcupine)
+        deliveries += outcome.deliveries
+        overlaps[outcome.overlap] += 1
+        gc.collect()
+        if outcome.violation is None:
+            continue
+        failures[outcome.violation.check] += 1
+        print(f"Seed {seed}: {outcome.violation}", flush=True)
+        if not options.no_shrink:
+            fewest = shrink(steps, outcome.violation)
+            print(transcript_of(fewest, play(fewest, options.porcupine)), flush=True)
+        if options.stop:
+            break
+    pairs = [f"{first} then {second}" for first, second in undrawn_pairs(runs)]
+    print(f"{len(runs)} seeds, {deliveries} deliveries, {failures.total()} failed seeds {dict(failures)}")
+    print(f"{time.process_time() / len(runs):.1f} CPU seconds for each seed")
+    print(f"Seeds by their most faults at once: {dict(sorted(overlaps.items()))}")
+    print(
+        f"{len(pairs)} pairs of steps were never drawn",
+        *pairs[: PAIRS_SHOWN_MAX * (len(runs) > 99)],
+        sep="\n  ",
+    )
+    return failures.total()
+
+
+if __name__ == "__main__":
+    pin_hash_seed()
+    main()

@@ -1,0 +1,204 @@
+"""Decide which lost writes the manual allows, and which losses the status must report.
+
+The audit trusts nothing that the product reports. It searches the memory of every process, and every disk.
+The rules are the table in docs/concepts/high-availability.md, and `DataLost` in docs/reference/status.md:
+
+- A write that every member had, or that was synchronous, may be lost only if a fault destroyed its last copy.
+- Any other write may be lost only if a fault hit its master while the replication could be behind.
+- `DataLost` must report a lost write that the operator had time to see, or that a diverged file has and that
+  was not in transit. `DataLost` must be false if no write was lost.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from redoubt.data.types.value import text_bytes
+from testbed.simulator.hosts import Host
+from tests.sim.kubernetes import Placed
+from tests.sim.life.cluster import Cluster
+from tests.sim.life.disturbances import NEVER, Disturbance, Disturbances, Effect
+from tests.sim.life.model import Journal, Write, tokens_of
+from tests.sim.life.script import Violation
+
+# A replica is out of sync after 5 s, and the operator looks every 5 s.
+NOTICE_MS: Final = 13_000
+# A replica confirms the stream every second. A crashed master cannot know whether a later write has arrived.
+TRANSIT_MS: Final = 1_500
+DIVERGED: Final = "diverged-"
+
+
+class Audit:
+    """Follows the copies of every acknowledged write."""
+
+    def __init__(self, cluster: Cluster, disturbances: Disturbances, journals: list[Journal]) -> None:
+        self.cluster, self.disturbances, self.journals = cluster, disturbances, journals
+        self.world, self.layout = cluster.world, cluster.layout
+        self._replicated: set[Write] = set()
+        self._witnessed: set[Write] = set()
+        self._destroyed: set[Write] = set()
+        # By process: since when the operator has been able to query it, and when it last ran.
+        self._observed_since_ms: dict[object, int] = {}
+        self._ran_ms: dict[object, int] = {}
+        self.world.exit_listeners.append(self._note_exit)
+
+    def history_of(self, address: str, journal: Journal) -> bytes:
+        """Return the journal in the memory of a member, which is empty if the member does not run."""
+        host = self.world.hosts.get(address)
+        if host is None or host.node is None:
+            return b""
+        value = host.node.state.keyspaces[0].peek(journal.key, 0)
+        return b"" if value is None else text_bytes(value)  # type: ignore[arg-type]
+
+    # During the run.
+
+    def sample(self) -> None:
+        """Note which writes every member has, and which writes the operator must know of."""
+        self._sample_processes()
+        for journal in self.journals:
+            histories = [self.history_of(one.address, journal) for one in self.cluster.pods_of(journal.shard)]
+            is_complete = len(histories) > self.layout.replicas
+            for write in reversed(journal.acknowledged):
+                if write in self._witnessed or write.acknowledged_ms < self.world.now_ms - 2 * NOTICE_MS:
+                    break
+                if write not in self._replicated and is_complete and all(map(write.is_in, histories)):
+                    self._replicated.add(write)
+                if self.observed_ms(write) >= NOTICE_MS:
+                    self._witnessed.add(write)
+
+    def observed_ms(self, write: Write) -> int:
+        """Return for how long the operator has been able to see a write on its master."""
+        since_ms = self._observed_since_ms.get(write.process, NEVER)
+        return self.world.now_ms - max(since_ms, write.acknowledged_ms)
+
+    def _sample_processes(self) -> None:
+        now_ms, before, self._observed_since_ms = self.world.now_ms, self._observed_since_ms, {}
+        is_working = self.disturbances.is_operator_working()
+        for placed in self.cluster.kubernetes.pods.values():
+            host = self.world.hosts.get(placed.address)
+            if host is None or host.node is None or host.is_frozen:
+                continue
+            process = self.world.processes[host]
+            self._ran_ms[process] = now_ms
+            is_reachable = self.disturbances.is_reachable(placed, self.cluster.operator.address)
+            if is_working and is_reachable and self.cluster.is_serving_master(placed.address):
+                self._observed_since_ms[process] = before.get(process, now_ms)
+
+    def _note_exit(self, host: Host) -> None:
+        if any(host.address in one.victims for one in self.disturbances.unsettled()):
+            self.world.after(0, self.note_destruction)  # The Pod's disk may end in the same event.
+
+    def note_destruction(self) -> None:
+        """Note the writes whose last copy a fault has just destroyed."""
+        if not self._may_destroy():
+            return
+        for journal in self.journals:
+            missing = [one for one in journal.acknowledged if one not in self._destroyed]
+            for placed in self.cluster.pods_of(journal.shard):
+                history = self.history_of(placed.address, journal)
+                missing = [one for one in missing if not one.is_in(history)]
+            files = self._loadable_files() if missing else []
+            self._destroyed |= {one for one in missing if not any(one.token in data for data in files)}
+
+    def _may_destroy(self) -> bool:
+        """Return whether the current disturbances can destroy the last copy of a write in this spec."""
+        layout, causes = self.layout, self.disturbances.unsettled()
+        if layout.volumes == "none" or (layout.volumes == "local" and self.cluster.removed):
+            return True
+        if layout.persistence == "aof":
+            return layout.durability != "fsync" and any(one.effect is Effect.MACHINE for one in causes)
+        return any(one.effect in (Effect.PROCESS, Effect.MACHINE) for one in causes)
+
+    def _loadable_files(self) -> list[bytes]:
+        """Return the files from which a member could still start. A running server overwrites its own."""
+        kubernetes = self.cluster.kubernetes
+        stranded = kubernetes.stranded()
+        running = [one.disk for one in self.world.hosts.values() if one.node is not None]
+        running += [disk for claim, disk in kubernetes.volumes.values() if claim.uid in stranded]
+        disks = [disk for disk in self.world.disks if not any(disk is one for one in running)]
+        suffix = "appendonly" if self.layout.persistence == "aof" else "dump.rdb"
+        return [data for disk in disks for path, data in disk.items() if suffix in path]
+
+    # At the end.
+
+    def check_one_master(self, journal: Journal) -> None:
+        """Check that no master acknowledges a write that its successor lacks, once that successor has."""
+        newest: Write | None = None
+        processes: set[object] = set()
+        for write in sorted(journal.acknowledged, key=lambda one: one.acknowledged_ms):
+            # The epochs start again if no member of the cluster has survived.
+            if newest is None or write.epoch > newest.epoch or write.process not in processes:
+                newest = write
+                processes.add(write.process)
+            elif write.member != newest.member and write.position >= newest.position:
+                late_ms = write.acknowledged_ms - newest.acknowledged_ms
+                raise Violation("one master", f"{write} was acknowledged {late_ms} ms after {newest}")
+
+    def check_losses(self, journal: Journal, lost: list[Write]) -> None:
+        """Check that the manual allows each loss, and that the status reports it."""
+        for write in lost:
+            if write in self._replicated or self.layout.is_synchronous:
+                if write not in self._destroyed:
+                    raise Violation("loss", f"{write} is lost, although a copy always existed")
+            elif not self._was_at_risk(write):
+                raise Violation("loss", f"{write} is lost, although no fault allows that")
+        for write in lost:
+            reason = self._reason_to_report(write)
+            if reason and not self.cluster.holds("DataLost"):
+                message = f"DataLost is false without {len(lost)} acknowledged writes, although {reason}"
+                raise Violation("unreported loss", f"{message}: {write}")
+        self._check_kept_copies(lost)
+
+    def _was_at_risk(self, write: Write) -> bool:
+        causes = [one for one in self.disturbances.history if one.settled_ms >= write.sent_ms]
+        if self.layout.replicas == 0:
+            return write in self._destroyed
+
+        def stops_master(one: Disturbance) -> bool:
+            is_own = write.member in one.victims and one.effect in (Effect.PROCESS, Effect.PLANNED)
+            return is_own or one.effect is Effect.MACHINE
+
+        def delays_stream(one: Disturbance) -> bool:
+            is_early = one.began_ms <= write.acknowledged_ms + TRANSIT_MS
+            is_shared = one.effect is not Effect.PROCESS or bool(one.victims - {write.member})
+            return is_early and is_shared and one.effect not in (Effect.CONTROL, Effect.MILD)
+
+        has_fault = any(one.effect in (Effect.PROCESS, Effect.MACHINE, Effect.LAG) for one in causes)
+        is_hit = any(map(stops_master, causes)) and any(map(delays_stream, causes))
+        return is_hit and (has_fault or write in self._destroyed)
+
+    def _reason_to_report(self, write: Write) -> str:
+        if self.layout.is_synchronous:
+            return "the shard is synchronous"
+        if write in self._witnessed:
+            return f"the operator could see it for {NOTICE_MS} ms"
+        is_in_transit = self._ran_ms.get(write.process, 0) - write.acknowledged_ms < TRANSIT_MS
+        if not is_in_transit and any(write.token in data for _, _, data in self._diverged_files()):
+            return "a diverged file has it, and it was not in transit"
+        return ""
+
+    def _diverged_files(self) -> list[tuple[Placed, str, bytes]]:
+        pods = self.cluster.kubernetes.pods.values()
+        return [(one, path, data) for one in pods for path, data in one.disk.items() if DIVERGED in path]
+
+    def _check_kept_copies(self, lost: list[Write]) -> None:
+        rows = self.cluster.kubernetes.status.get("keptCopies", ())
+        named = {(row.get("claim") or row.get("pod"), row.get("file")) for row in rows}
+        for placed, path, data in self._diverged_files():
+            is_named = (placed.pod.claim or placed.pod.name, path.rpartition("/")[2]) in named
+            if not is_named and any(one.token in data for one in lost):
+                raise Violation("unreported loss", f"keptCopies omits {path} of Pod {placed.pod.name}")
+
+    def check_no_false_alarm(self, histories: dict[Journal, bytes]) -> None:
+        """Check that DataLost has a cause. A server cannot know whether a client has received its reply."""
+        if not self.cluster.holds("DataLost") or self.world.bursts:
+            return
+        for journal, history in histories.items():
+            applied = set(tokens_of(history))
+            for write in journal.writes.values():
+                may_have_run = not write.is_refused or write.has_changed_key
+                if may_have_run and write.token not in applied:
+                    return
+        raise Violation(
+            "false alarm", f"no write is lost, but: {self.cluster.condition('DataLost')['message']}"
+        )

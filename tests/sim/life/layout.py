@@ -1,0 +1,87 @@
+"""The arguments of the step `cluster`: a spec, the machines and the dataset.
+
+An argument that is left out has the product's default, or the most common value in practice.
+"""
+
+from __future__ import annotations
+
+from dataclasses import asdict, dataclass
+from random import Random
+from typing import Any, Final
+
+from tests.sim.life.script import Step
+
+KEYS_BY_DATASET: Final = {"tiny": 1, "ordinary": 16, "full": 64}
+
+
+@dataclass(frozen=True, slots=True)
+class Layout:
+    topology: str = "Cluster"
+    shards: int = 3
+    replicas: int = 1
+    zones: str = "abc"  # The zone of each machine.
+    volumes: str = "none"  # none, network or local
+    persistence: str = "none"  # none, rdb or aof
+    durability: str = "asynchronous"  # asynchronous, synchronous, fsync or degrade
+    tiebreaker: str = "on"  # on, off, or mixed if one member runs a release without the tie-breaker
+    dataset: str = "ordinary"  # A full dataset also brings the limits of `testbed.simulator.pods`.
+    seed: int = 0
+
+    @property
+    def is_synchronous(self) -> bool:
+        """Whether a failover must keep every acknowledged write."""
+        return self.durability in ("synchronous", "fsync")
+
+    def spec(self) -> dict[str, Any]:
+        """Return the fields of the RedoubtCluster, apart from its size."""
+        spec: dict[str, Any] = {"topology": self.topology, "persistence": {"mode": self.persistence}}
+        if self.volumes != "none":
+            spec["storage"] = {"size": "1Gi"}
+        if self.durability == "fsync":
+            spec["persistence"]["fsync"] = "always"
+        if self.tiebreaker == "off":
+            spec["failover"] = {"tieBreaker": False}
+        if self.durability != "asynchronous":
+            spec["durability"] = {
+                "mode": "Synchronous",
+                "fsync": self.durability == "fsync",
+                "whenUnavailable": "Degrade" if self.durability == "degrade" else "Block",
+            }
+        return spec
+
+    def step(self) -> Step:
+        defaults = asdict(Layout())
+        return Step("cluster", {name: one for name, one in asdict(self).items() if one != defaults[name]})
+
+
+def layout_of(step: Step) -> Layout:
+    assert step.name == "cluster", f"The first step must be `cluster`, not `{step.name}`."
+    arguments: dict[str, Any] = dict(step.arguments)
+    return Layout(**({"shards": 1} if step.word("topology") == "Replicated" else {}) | arguments)
+
+
+def draw_layout(random: Random, seed: int) -> Layout:
+    """Draw a valid layout. Small ones are frequent, because they cost less and have less margin."""
+    choice = random.choice
+    shards = choice((1,) * 9 + (2, 2, 2, 3, 3, 3, 3, 3, choice((4, 5, 6))))
+    replicas = choice((0, 1, 1, 1, 1, 1, 2, 2, 2, 2) if shards == 1 else (0, 1, 1, 1, 1, 1, 1, 1, 1, 2))
+    volumes = choice(("none", "none", "network", "network", "network", "local"))
+    persistence = choice(
+        ("none", "none", "none", "rdb", "aof") if volumes == "none" else ("rdb", "aof", "aof")
+    )
+    durability = "asynchronous"
+    if replicas and random.random() < 0.1 * replicas:
+        can_fsync = volumes != "none" and persistence == "aof"
+        durability = choice(("synchronous", "synchronous", "degrade", *["fsync"] * 2 * can_fsync))
+    return Layout(
+        topology="Replicated" if shards == 1 and random.random() < 0.85 else "Cluster",
+        shards=shards,
+        replicas=min(replicas, 1) if shards > 3 and durability == "asynchronous" else replicas,
+        zones=choice(("abc", "abc", "abc", "ab", "ab", "aab", "aabb", "aabbcc", "aaa")),
+        volumes=volumes,
+        persistence=persistence,
+        durability=durability,
+        tiebreaker=choice(("on",) * 12 + ("off", "off", "mixed")),
+        dataset=choice(("tiny", "ordinary", "ordinary", "ordinary", "full")),
+        seed=seed,
+    )

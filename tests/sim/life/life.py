@@ -1,0 +1,80 @@
+"""One run: a cluster with its clients, its disturbances and the checks that watch them.
+
+`steps.py` acts on a `Life`, and `ending.py` ends it.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from testbed.simulator.sockets import SocketWorld
+from tests.sim.kubernetes import Placed
+from tests.sim.life.audit import Audit
+from tests.sim.life.clients import Clients
+from tests.sim.life.cluster import Cluster
+from tests.sim.life.disturbances import Disturbances
+from tests.sim.life.layout import KEYS_BY_DATASET, Layout
+from tests.sim.life.promises import Promises
+from tests.sim.life.script import Step
+
+SAMPLE_MS: Final = 250
+FORM_MS_MAX: Final = 30_000
+# The members renew their leases and learn the voters within this time.
+WARM_UP_MS: Final = 1_500
+
+
+class Life:
+    """A healthy cluster with its dataset, under a busy workload."""
+
+    def __init__(self, layout: Layout, world: SocketWorld) -> None:
+        self.layout, self.world = layout, world
+        self.cluster = cluster = Cluster(layout, world)
+        self.disturbances = Disturbances(cluster)
+        self.clients = Clients(cluster)
+        self.audit = Audit(cluster, self.disturbances, self.clients.journals)
+        self.promises = Promises(self.disturbances, self.clients, self.audit)
+        self.clients.on_failure = self.promises.note_failure
+        self.last_victim: Placed | None = None
+        # The lines that the current step prints into a transcript.
+        self.output: list[str] = []
+        world.run_until(lambda: cluster.holds("Ready") and cluster.is_armed(), FORM_MS_MAX, "Ready")
+        self.first_masters = [cluster.master_of(shard) for shard in range(cluster.shards)]
+        for journal in self.clients.journals:
+            self.clients.load(journal, KEYS_BY_DATASET[layout.dataset])
+        if layout.tiebreaker == "mixed":
+            self._downgrade(cluster.random.choice(cluster.addresses()))
+        self.clients.set_workload("busy", ["plain"])
+        self._sample()
+        world.run(WARM_UP_MS)
+
+    def _downgrade(self, address: str) -> None:
+        """Make a member act as an earlier release, which has no witnesses and does not report any."""
+        cluster = self.cluster
+        cluster.kubernetes.released.add(address)
+        version = cluster.kubernetes.status.get("tieBreaker", {}).get("version", 0)
+        cluster.must(address, "REDOUBT", "WITNESSES", version, cluster.operator.lease)
+
+    def _sample(self) -> None:
+        self.world.after(SAMPLE_MS, self._sample)
+        self.clients.follow_pods()
+        self.audit.sample()
+        self.disturbances.settle()
+        self.promises.check()
+
+    def victim(self, step: Step) -> Placed | None:
+        """Return the Pod that `on` and `shard` name now, or None if the cluster has no such Pod.
+
+        `on` is `master`, `replica`, `replica2`, or `same` for the victim of the previous step.
+        """
+        role, shard = step.word("on", "master"), step.number("shard") % self.cluster.shards
+        if role == "same" and self.last_victim is not None:
+            return None if self.last_victim.is_gone else self.last_victim
+        pods = [one for one in self.cluster.pods_of(shard) if one.pod.node in self.cluster.kubernetes.nodes]
+        acknowledged = self.clients.journals[shard].acknowledged
+        master = self.cluster.master_of(shard) or (acknowledged[-1].member if acknowledged else "")
+        pods.sort(key=lambda one: one.address != master)
+        position = {"master": 0, "same": 0, "replica": 1, "replica2": 2}[role]
+        if position >= len(pods):
+            return None
+        self.last_victim = pods[position]
+        return self.last_victim

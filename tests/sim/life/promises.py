@@ -1,0 +1,137 @@
+"""The promises of the manual that hold during a run, and the conditions under which each one applies.
+
+- Without a fault, no client sees a closed connection or an error.
+- Writes continue while only the operator, a clock, a slow disk or a lagging replica has a fault.
+- Writes return after the loss of one failure domain, in every shard that has a current copy elsewhere.
+- `ReplicationHealthy` is false while a replica is far behind.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from tests.sim.life.audit import NOTICE_MS, Audit
+from tests.sim.life.clients import Clients
+from tests.sim.life.disturbances import NEVER, Disturbance, Disturbances, Effect
+from tests.sim.life.model import Journal
+from tests.sim.life.script import Violation
+from tests.sim.machines import CONTROL_PLANE
+
+# The longest pause of a switchover, with the timeout of a client that waits for the Service.
+PAUSE_MS_MAX: Final = 6_000
+# The goals for a lost node are 6 to 12 s, and 30 s under packet loss.
+RETURN_MS_MAX: Final = 13_000
+RETURN_UNDER_LOSS_MS_MAX: Final = 30_000
+GENTLE: Final = (Effect.CONTROL, Effect.MILD)
+
+
+class Promises:
+    """Raises a `Violation` as soon as a promise is broken."""
+
+    def __init__(self, disturbances: Disturbances, clients: Clients, audit: Audit) -> None:
+        self.disturbances, self.clients, self.audit = disturbances, clients, audit
+        self.cluster, self.world, self.layout = audit.cluster, audit.world, audit.layout
+        self._gentle_since_ms = self._operator_since_ms = self.world.now_ms
+
+    def note_failure(self, what: str) -> None:
+        """Judge a closed connection or an error."""
+        causes = self.disturbances.unsettled()
+        if all(one.effect in (Effect.LOAD, Effect.CONTROL) or one.drift_percent for one in causes):
+            raise Violation("no fault", what)
+
+    def check(self) -> None:
+        now_ms = self.world.now_ms
+        is_working = self.disturbances.is_operator_working()
+        self._operator_since_ms = min(self._operator_since_ms, now_ms) if is_working else NEVER
+        self._gentle_since_ms = min(self._gentle_since_ms, now_ms) if self._is_gentle() else NEVER
+        for journal in self.clients.journals:
+            self._check_replication_healthy(journal)
+            if self.clients.mode != "idle":
+                self._check_writes_continue(journal)
+                self._check_writes_return(journal)
+
+    def _check_replication_healthy(self, journal: Journal) -> None:
+        old = next((one for one in reversed(journal.acknowledged) if self._is_noticed(one)), None)
+        if old is None or not self.cluster.holds("ReplicationHealthy"):
+            return
+        pods = self.cluster.pods_of(journal.shard)
+        copies = sum(old.is_in(self.audit.history_of(one.address, journal)) for one in pods)
+        is_recent = self.world.now_ms - self.disturbances.changed_ms < NOTICE_MS // 2
+        if (
+            copies <= self.layout.replicas
+            and not is_recent
+            and old.member == self.cluster.master_of(journal.shard)
+        ):
+            raise Violation("status", f"ReplicationHealthy is true, but a replica still lacks {old}")
+
+    def _is_noticed(self, write) -> bool:
+        return self.audit.observed_ms(write) >= NOTICE_MS
+
+    def _silence_ms(self, journal: Journal, since_ms: int, is_via_service: bool) -> int:
+        """Return the time without an acknowledgment that an application outside the fault could receive."""
+        since_ms = max(since_ms, self.clients.active_since_ms)
+        for write in reversed(journal.acknowledged):
+            if write.acknowledged_ms < since_ms:
+                break
+            if write.is_via_service if is_via_service else self.world.are_linked(CONTROL_PLANE, write.member):
+                return self.world.now_ms - write.acknowledged_ms
+        return self.world.now_ms - since_ms
+
+    # Writes continue.
+
+    def _is_gentle(self) -> bool:
+        causes, layout = self.disturbances.unsettled(), self.layout
+        if layout.durability != "asynchronous":
+            return all(one.effect is Effect.CONTROL or one.drift_percent for one in causes)
+        if len(causes) == 1 and causes[0].effect is Effect.PLANNED:
+            return layout.replicas > 0
+        return all(one.effect in (*GENTLE, Effect.LAG) for one in causes)
+
+    def _check_writes_continue(self, journal: Journal) -> None:
+        silence_ms = self._silence_ms(journal, self._gentle_since_ms, self.layout.topology == "Replicated")
+        if silence_ms > PAUSE_MS_MAX:
+            raise Violation(
+                "writes continue", f"shard {journal.shard} has taken no write for {silence_ms} ms"
+            )
+
+    # Writes return.
+
+    def _check_writes_return(self, journal: Journal) -> None:
+        faults = [one for one in self.disturbances.unsettled() if one.effect not in GENTLE]
+        if not faults or not self._has_current_copy(journal, faults):
+            return
+        since_ms, is_via_service = self.disturbances.changed_ms, self.layout.topology == "Replicated"
+        if self._operator_since_ms != NEVER and self.layout.tiebreaker == "on":
+            since_ms = max(since_ms, self._operator_since_ms)
+        elif len(faults) == 1 and faults[0].has_majority_outside and len(set(self.layout.zones)) != 2:
+            is_via_service = False  # Only the operator updates the Service.
+        else:
+            return
+        silence_ms = self._silence_ms(journal, since_ms, is_via_service)
+        if silence_ms > (
+            RETURN_UNDER_LOSS_MS_MAX if any(one.loss_percent for one in faults) else RETURN_MS_MAX
+        ):
+            blockers = [one["reason"] for one in self.cluster.blockers()]
+            message = (
+                f"shard {journal.shard} has taken no write for {silence_ms} ms, with blockers {blockers}"
+            )
+            raise Violation("writes return", message)
+
+    def _has_current_copy(self, journal: Journal, faults: list[Disturbance]) -> bool:
+        """Return whether the faults, apart from restarts of containers, spare all but one failure domain."""
+        if any(one.effect not in (Effect.PROCESS, Effect.MACHINE) for one in faults):
+            return False
+        lasting = [one for one in faults if one.step.name != "kill" or one.ended_ms == NEVER]
+        machines = {machine for one in lasting for machine in one.machines}
+        domain = self.cluster.domain_of(min(machines)) if machines else set()
+        if not machines <= domain:
+            return False
+        victims = {address for one in faults for address in one.victims}
+        pods = self.cluster.pods_of(journal.shard)
+        began_s = faults[0].began_ms / 1000
+        spared = [
+            one
+            for one in pods
+            if one.address not in victims and one.pod.node not in domain and one.pod.created_at_s < began_s
+        ]
+        return len(spared) >= (1 if self.layout.durability == "asynchronous" else 2)

@@ -1,0 +1,145 @@
+"""Draw the steps of a seed, play a list of steps, and shrink a list that fails.
+
+Each seed first turns off a random part of the steps and of the request forms, so that rare combinations get
+their turn ("Swarm Testing", Groce and others, 2012).
+"""
+
+from __future__ import annotations
+
+import traceback
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from itertools import combinations, product
+from random import Random
+from typing import Final
+
+from testbed.simulator.sockets import SocketWorld
+from tests.sim.life.clients import FORMS
+from tests.sim.life.ending import end
+from tests.sim.life.layout import Layout, draw_layout, layout_of
+from tests.sim.life.life import Life
+from tests.sim.life.logs import log, printed_log
+from tests.sim.life.script import DURATIONS, Step, Violation
+from tests.sim.life.steps import KINDS, perform
+
+STEPS_MAX: Final = 12
+FAULTS_MAX: Final = 7
+# A fault hits a reaction that takes milliseconds, a timeout of seconds, or a state that lasts.
+WAITS_MS: Final = (0, 20, 300, 1_000, 1_000, 2_500, 2_500, 4_000, 4_000, 7_000, 7_000, 15_000, 30_000)
+LAST_WAITS_MS: Final = (300, 4_000, 8_000, 20_000, 20_000)
+# Further waits of a run are short, which bounds its cost.
+WAITED_MS_MAX: Final = 45_000
+# The arguments that shrinking tries to leave out.
+OPTIONAL: Final = ("dataset", "tiebreaker", "durability", "zones", "scope", "only", "at", "for")
+DRAWN: Final = [name for name, kind in KINDS.items() if kind.weight]
+
+
+@dataclass
+class Outcome:
+    """The output of each step that ran, then of the ending, and the check that failed."""
+
+    outputs: list[list[str]] = field(default_factory=list)
+    violation: Violation | None = None
+    deliveries: int = 0
+    overlap: int = 0  # The most faults that were active at once.
+
+
+def draw(seed: int) -> list[Step]:
+    random = Random(f"life {seed}")
+    layout = draw_layout(random, seed)
+    names = random.sample(DRAWN, random.choice((2, 3, 4, 6, 9, len(DRAWN))))
+    names += random.sample(("kill", "power-off", "isolate", "freeze"), random.choice((0, 1, 1, 2)))
+    forms = random.sample(FORMS, random.choice((1, 1, 2, len(FORMS))))
+    modes = random.choice((["busy"], ["busy"], ["busy", "busy", "idle", "deleting"], ["idle", "deleting"]))
+    steps, faults, waited_ms, mode = [layout.step()], 0, 0, ""
+    count = random.choice((2, 2, 3, 3, 4, 5, 7, 9, STEPS_MAX))
+    for number in range(count):
+        if (drawn := random.choice(modes)) != mode:
+            mode = drawn
+            steps.append(Step("workload", {"mode": mode, "forms": ",".join(forms)}))
+        name = random.choices(names, [KINDS[one].weight for one in names])[0]
+        name = "repair" if faults == FAULTS_MAX else name
+        faults = 0 if name == "repair" else faults + KINDS[name].is_fault
+        steps.append(_draw_step(random, name, layout))
+        waits_ms = WAITS_MS if waited_ms < WAITED_MS_MAX else WAITS_MS[:6]
+        if wait_ms := _vary(random, random.choice(LAST_WAITS_MS if number == count - 1 else waits_ms)):
+            steps.append(Step("wait", {"for": wait_ms}))
+            waited_ms += wait_ms
+    return steps
+
+
+def _draw_step(random: Random, name: str, layout: Layout) -> Step:
+    arguments: dict[str, str | int] = {}
+    for argument, choices in KINDS[name].choices.items():
+        if (value := random.choice(choices)) is not None:
+            arguments[argument] = _vary(random, int(value)) if argument in DURATIONS else value
+    if arguments.get("on") == "replica2" and layout.replicas < 2:
+        arguments["on"] = "replica"
+    if "on" in arguments and (shard := random.choice((0, random.randrange(layout.shards)))):
+        arguments["shard"] = shard
+    return Step(name, arguments)
+
+
+def _vary(random: Random, duration_ms: int) -> int:
+    return int(round(duration_ms * random.uniform(0.6, 1.4), -2 if duration_ms >= 1_000 else 0))
+
+
+def play(steps: list[Step], uses_porcupine: bool = False) -> Outcome:
+    """Run the steps and the ending."""
+    layout, outcome = layout_of(steps[0]), Outcome([[]])
+    with SocketWorld(layout.seed, is_full=layout.dataset == "full") as world, printed_log(world):
+        try:
+            life = Life(layout, world)
+            # A master without a proxy still has its lease, but no client can reach that master.
+            if all(one.name != "stop-proxy" for one in steps):
+                life.cluster.invariants.watch_writers()
+            for step in steps[1:]:
+                outcome.outputs.append(life.output)
+                log.info("STEP %s", step)
+                perform(life, step)
+                life.output = []
+                active = [one for one in life.disturbances.active() if KINDS[one.step.name].is_fault]
+                outcome.overlap = max(outcome.overlap, len(active))
+            outcome.outputs.append(life.output)
+            end(life, uses_porcupine)
+        except Violation as violation:
+            outcome.violation = violation
+        except AssertionError as error:
+            outcome.violation = Violation("invariant", str(error))
+        except Exception:
+            outcome.violation = Violation("exception", " ".join(traceback.format_exc(-3).split()))
+        outcome.deliveries = world.deliveries
+    return outcome
+
+
+def shrink(steps: list[Step], violation: Violation) -> list[Step]:
+    """Remove steps, and then arguments, for as long as the same check fails."""
+
+    def try_instead(at: int, *others: Step) -> bool:
+        nonlocal steps
+        simpler = [*steps[:at], *others, *steps[at + 1 :]]
+        found = play(simpler).violation
+        if found is None or found.check != violation.check:
+            return False
+        steps = simpler
+        return True
+
+    # Waits go last, because most of them only matter for the step before.
+    for is_wait in (False, True):
+        for at in reversed(range(1, len(steps))):
+            if (steps[at].name == "wait") == is_wait:
+                try_instead(at)
+    for at in range(len(steps)):
+        for name in OPTIONAL:
+            if name in steps[at].arguments and steps[at].name != "wait":
+                try_instead(at, steps[at].without(name))
+    return steps
+
+
+def undrawn_pairs(runs: Iterable[list[Step]]) -> list[tuple[str, str]]:
+    """Return each pair of steps of which no run has the second after the first, without a repair between."""
+    missing = set(product(set(DRAWN) - {"repair"}, repeat=2))
+    for steps in runs:
+        for period in " ".join(one.name for one in steps).split("repair"):
+            missing -= set(combinations(period.split(), 2))
+    return sorted(missing)

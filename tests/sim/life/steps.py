@@ -1,0 +1,376 @@
+"""The table of steps. To add a fault or an operation, write its function here and add a row to `KINDS`.
+
+A function changes the cluster at once, or starts a `Disturbance`. No time passes in it, except in `wait`.
+Most steps take these arguments:
+
+- `on` and `shard` name a member, as in `Life.victim`.
+- `scope=zone` widens a fault from the member's machine to its zone.
+- `for` ends a fault. Without `for`, the fault lasts until `repair`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import partial
+from itertools import product
+from typing import Any, Final
+
+from testbed.simulator.timed import POINTS
+from tests.sim.kubernetes import GRACE_MS, Placed
+from tests.sim.life.clients import Connection
+from tests.sim.life.disturbances import NEVER, Disturbance, Effect
+from tests.sim.life.life import Life
+from tests.sim.life.model import SHAPES
+from tests.sim.life.script import Step
+from tests.sim.machines import CONTROL_PLANE, TAKEOVER_MS
+
+EVICT_EVERY_MS: Final = 1_000
+# The attempts of a slow write. redis-py repeats a command after a closed connection.
+ATTEMPTS_MAX: Final = 3
+# `observe` looks at the acknowledgments of this last period.
+OBSERVED_MS: Final = 2_000
+
+
+# Faults of processes.
+
+
+def kill(life: Life, step: Step, victim: Placed) -> None:
+    """SIGKILL a member, its `shard` or `all` members. With `for`, the containers stay down that long."""
+    pods = _pods(life, step, victim)
+    disturbance = _on_pods(Effect.PROCESS, pods, is_held="for" in step.arguments)
+    _begin(life, step, disturbance, step.number("for"))
+    for placed in pods:
+        life.cluster.kubernetes.kill(placed.pod.name)
+
+
+def force_delete(life: Life, step: Step, victim: Placed) -> None:
+    pods = _pods(life, step, victim)
+    _begin(life, step, _on_pods(Effect.PROCESS, pods), 0)
+    for placed in pods:
+        life.cluster.kubernetes.delete(placed.pod.name, 0)
+
+
+def freeze(life: Life, step: Step, victim: Placed) -> None:
+    _begin(life, step, _on_pods(Effect.PROCESS, [victim], frozen_at=step.word("at", "idle")))
+
+
+def lag(life: Life, step: Step, victim: Placed) -> None:
+    """Halve the rate of the stream to one replica, or with `scope=shard` to every replica."""
+    _begin(life, step, _on_pods(Effect.LAG, _pods(life, step, victim), is_lagging=True))
+
+
+# Faults of machines.
+
+
+def on_machines(
+    life: Life, step: Step, victim: Placed, effect: Effect = Effect.MACHINE, **state: Any
+) -> None:
+    _begin(life, step, Disturbance(effect, _machines(life, step, victim), **state))
+
+
+def lose_packets(life: Life, step: Step, victim: Placed) -> None:
+    on_machines(life, step, victim, loss_percent=step.number("percent", 30))
+
+
+def drift(life: Life, step: Step, victim: Placed) -> None:
+    on_machines(life, step, victim, Effect.MILD, drift_percent=step.number("percent", 5))
+
+
+def isolate(life: Life, step: Step, victim: Placed) -> None:
+    """Cut machines off from all others and from the API server. `only=in` or `out` cuts one direction."""
+    machines = _machines(life, step, victim)
+    _cut(life, step, machines, {*life.cluster.zones, CONTROL_PLANE} - machines)
+
+
+def cut_link(life: Life, step: Step, victim: Placed) -> None:
+    """Cut machines off from one other machine: the `peer`th one that runs a member of the shard, or not."""
+    machines = _machines(life, step, victim)
+    partners = {one.pod.node for one in life.cluster.pods_of(victim.pod.shard or 0)}
+    others = sorted(set(life.cluster.machines()) - machines, key=lambda one: (one not in partners, one))
+    if others:
+        _cut(life, step, machines, {others[step.number("peer") % len(others)]})
+
+
+def blind_operator(life: Life, step: Step, victim: Placed) -> None:
+    """Cut a member's machine off from the machine of the API server and the standby operator only."""
+    _cut(life, step, _machines(life, step, victim), {CONTROL_PLANE})
+
+
+def lose_node(life: Life, step: Step, victim: Placed) -> None:
+    """Remove a machine and its Node for good, and add an empty machine to its zone."""
+    cluster, machine = life.cluster, victim.pod.node
+    cluster.removed.add(machine)
+    cluster.zones[f"machine-{len(cluster.zones)}"] = cluster.zones[machine]
+    _begin(life, step, Disturbance(Effect.MACHINE, {machine}), 0)
+    for placed in cluster.pods_on([machine]):
+        if placed.address in life.world.hosts:
+            cluster.kubernetes.lose_node(placed.pod.name)
+        placed.is_held = True
+    cluster.kubernetes.nodes.pop(machine, None)
+
+
+# Faults of the operator.
+
+
+def on_operator(life: Life, step: Step, **state: Any) -> None:
+    life.disturbances.begin(step, Disturbance(Effect.CONTROL, **state))
+
+
+def outdate_status(life: Life, step: Step) -> None:
+    on_operator(life, step, outdated_status=dict(life.cluster.kubernetes.status))
+
+
+def replace_leader(life: Life, step: Step) -> None:
+    """Kill the leader. The standby waits for the leader Lease to expire."""
+    life.cluster.operator.stop()
+    life.disturbances.replace_leader()
+    life.disturbances.begin(step, Disturbance(Effect.CONTROL), TAKEOVER_MS)
+
+
+def pause_leader(life: Life, step: Step) -> None:
+    """Freeze the leader between its next plan and the actions, which it performs beside its successor."""
+    life.cluster.operator.pause_before_next_write(TAKEOVER_MS + step.number("takes"))
+    life.disturbances.replace_leader()
+    life.disturbances.begin(step, Disturbance(Effect.CONTROL), TAKEOVER_MS)
+
+
+def move_leader(life: Life, step: Step, victim: Placed) -> None:
+    """Let an operator on a member's machine lead, as after a rolling update of the operator."""
+    if life.disturbances.is_operator_working():
+        life.cluster.operator.stop()
+        life.cluster.leader_machine = victim.pod.node
+        life.cluster.lead()
+        life.disturbances.enforce()
+
+
+# Planned operations.
+
+
+def switch_over(life: Life, step: Step, victim: Placed) -> None:
+    """Ask the shard's master to hand over to a member. With `scope=all`, gather all masters in its domain."""
+    cluster = life.cluster
+    targets = cluster.pods_on(cluster.domain_of(victim.pod.node)) if step.word("scope") == "all" else [victim]
+    _begin(life, step, Disturbance(Effect.PLANNED), 0)
+    for target in {one.pod.shard or 0: one for one in targets}.values():
+        master = cluster.master_of(target.pod.shard or 0)
+        connection = life.clients.connect(master)
+        if connection is not None and master != target.address and cluster.is_running(target.address):
+            order = [b"REDOUBT", b"HANDOVER", cluster.node_id(target.address).encode()]
+            connection.send([order], partial(lambda used, _: used.close(), connection))
+
+
+def delete_pod(life: Life, step: Step, victim: Placed) -> None:
+    pods = _pods(life, step, victim)
+    _begin(life, step, _on_pods(Effect.PLANNED if len(pods) == 1 else Effect.PROCESS, pods), 0)
+    for placed in pods:
+        life.cluster.kubernetes.delete(placed.pod.name, GRACE_MS)
+
+
+def drain(life: Life, step: Step, victim: Placed) -> None:
+    """Cordon a machine, and evict its Pods as their PodDisruptionBudgets allow."""
+    cluster, machine = life.cluster, victim.pod.node
+    pods = cluster.pods_on([machine])
+    disturbance = _begin(life, step, _on_pods(Effect.PLANNED, pods, is_cordoned=True))
+
+    def evict() -> None:
+        if disturbance.ended_ms != NEVER:
+            return
+        life.world.after(EVICT_EVERY_MS, evict)
+        is_api_up = not any(one.api for one in life.disturbances.active())
+        for placed in pods:
+            if is_api_up and not placed.is_gone and _may_evict(life, placed):
+                cluster.kubernetes.delete(placed.pod.name)
+
+    evict()
+
+
+def save(life: Life, step: Step, victim: Placed) -> None:
+    """Reach a save point on a member."""
+    command = {"rdb": b"BGSAVE", "aof": b"BGREWRITEAOF"}.get(life.layout.persistence)
+    if command and (connection := life.clients.connect(victim.address)):
+        connection.send([[command]], lambda _: connection.close())
+
+
+# The workload.
+
+
+def slow_write(life: Life, step: Step, victim: Placed) -> None:
+    """Send one write that `takes` time, and repeat it after a closed connection."""
+    journal, form = life.clients.journals[victim.pod.shard or 0], step.word("form", "script")
+    write, takes_ms = journal.new_write(SHAPES[0]), step.number("takes")
+    # The replicas need the same time again.
+    _begin(life, step, _on_pods(Effect.LOAD, life.cluster.pods_of(journal.shard)), 2 * takes_ms)
+
+    def finish(connection: Connection, _: bool) -> None:
+        if connection.end.is_closed and write.attempts < ATTEMPTS_MAX and life.clients.mode != "idle":
+            attempt(life.cluster.master_of(journal.shard))
+        connection.close()
+
+    def attempt(address: str) -> None:
+        if (connection := life.clients.connect(address)) is None:
+            write.is_refused = not write.attempts
+            return
+        if write.attempts:
+            _begin(life, step, _on_pods(Effect.LOAD, life.cluster.pods_of(journal.shard)), 2 * takes_ms)
+        connection.needs_library = True
+        life.clients.submit(connection, journal, write, form, partial(finish, connection), takes_ms)
+
+    attempt(victim.address)
+
+
+def workload(life: Life, step: Step) -> None:
+    life.clients.set_workload(step.word("mode", "busy"), step.word("forms", "plain").split(","))
+
+
+# The course of a run.
+
+
+def wait(life: Life, step: Step) -> None:
+    life.world.run(step.number("for"))
+
+
+def repair(life: Life, step: Step) -> None:
+    """End every fault, or only the steps with the name in `only`."""
+    for one in life.disturbances.active():
+        if one.effect is not Effect.LOAD and step.word("only", one.step.name) == one.step.name:
+            life.disturbances.end(one)
+
+
+def observe(life: Life, step: Step) -> None:
+    """Print who acknowledges writes, and what the status reports."""
+    since_ms = life.world.now_ms - OBSERVED_MS
+    for journal, first in zip(life.clients.journals, life.first_masters, strict=True):
+        if step.number("shard", journal.shard) != journal.shard:
+            continue
+        recent = [one for one in journal.acknowledged if one.acknowledged_ms > since_ms]
+        members = sorted({"the first master" if one.member == first else "a new master" for one in recent})
+        line = f"shard {journal.shard}: {' and '.join(members) or 'no member'} acknowledges writes"
+        if recent and life.layout.topology == "Replicated" and not any(one.is_via_service for one in recent):
+            line += ", but not through the Service"
+        life.output.append(line)
+    for name in filter(None, step.word("conditions").split(",")):
+        condition = life.cluster.condition(name)
+        life.output.append(f"{name}: {condition['status']} ({condition['reason']})")
+    if step.word("blockers"):
+        reasons = sorted({one["reason"] for one in life.cluster.blockers()})
+        life.output.append(f"blockers: {', '.join(reasons) or 'none'}")
+
+
+def _pods(life: Life, step: Step, victim: Placed) -> list[Placed]:
+    pods = [one for one in life.cluster.kubernetes.pods.values() if one.pod.node]
+    by_scope = {"all": pods, "shard": [one for one in pods if one.pod.shard == victim.pod.shard]}
+    return by_scope.get(step.word("scope"), [victim])
+
+
+def _machines(life: Life, step: Step, victim: Placed) -> set[str]:
+    return life.cluster.domain_of(victim.pod.node) if step.word("scope") == "zone" else {victim.pod.node}
+
+
+def _on_pods(effect: Effect, pods: list[Placed], **state: Any) -> Disturbance:
+    return Disturbance(effect, {one.pod.node for one in pods}, {one.address for one in pods}, **state)
+
+
+def _cut(life: Life, step: Step, machines: set[str], others: set[str]) -> None:
+    cuts = set(product(machines, others)) if step.word("only") != "in" else set()
+    cuts |= set(product(others, machines)) if step.word("only") != "out" else set()
+    _begin(life, step, Disturbance(Effect.MACHINE, machines, cuts=cuts))
+
+
+def _begin(life: Life, step: Step, disturbance: Disturbance, duration_ms: int | None = None) -> Disturbance:
+    cluster = life.cluster
+    is_replicated = life.layout.topology == "Replicated"
+    voters = (
+        cluster.addresses() if is_replicated else [cluster.master_of(one) for one in range(cluster.shards)]
+    )
+    outside = {one.address for one in cluster.pods_on(set(cluster.zones) - disturbance.machines)}
+    is_total = step.name not in ("cut-link", "blind-operator", "lose-packets")
+    disturbance.has_majority_outside = is_total and 2 * len(outside.intersection(voters)) > len(voters)
+    return life.disturbances.begin(step, disturbance, duration_ms)
+
+
+def _may_evict(life: Life, placed: Placed) -> bool:
+    budget = life.cluster.kubernetes.objects.get(("PodDisruptionBudget", f"demo-{placed.pod.shard}"))
+    others = [one for one in life.cluster.pods_of(placed.pod.shard or 0) if one is not placed]
+    return budget is None or sum(map(life.cluster.is_ready, others)) >= budget["spec"]["minAvailable"]
+
+
+# The table.
+
+Choices = Mapping[str, Sequence[str | int | None]]
+
+
+@dataclass(frozen=True, slots=True)
+class Kind:
+    """One kind of step. A seed draws each argument from its `choices`, where None leaves the argument out."""
+
+    run: Callable[..., None]
+    choices: Choices = field(default_factory=dict)
+    weight: int = 1  # A seed never draws a kind with the weight 0.
+    is_fault: bool = True
+
+    @property
+    def has_victim(self) -> bool:
+        return "on" in self.choices
+
+
+ON: Final[Choices] = {"on": ("master", "master", "master", "replica", "replica", "replica2", "same", "same")}
+LASTING: Final[Choices] = {"for": (None, None, None, 500, 2_000, 5_000, 9_000, 20_000)}
+MACHINES: Final[Choices] = {**ON, "scope": (None, None, "zone"), **LASTING}
+PODS: Final[Choices] = {**ON, "scope": (None, None, None, None, "shard", "all")}
+DIRECTION: Final[Choices] = {"only": (None, None, None, "in", "out")}
+
+KINDS: Final[dict[str, Kind]] = {
+    "kill": Kind(kill, {**PODS, "for": (None, None, 1_500, 4_000, 9_000)}, 4),
+    "force-delete": Kind(force_delete, PODS),
+    "freeze": Kind(freeze, {**ON, "at": ("idle", *POINTS), "for": (1_000, 2_500, 5_000, 9_000, None)}, 3),
+    "power-off": Kind(partial(on_machines, is_off=True), MACHINES, 4),
+    "lose-node": Kind(lose_node, ON),
+    "isolate": Kind(isolate, {**MACHINES, **DIRECTION}, 4),
+    "cut-link": Kind(cut_link, {**MACHINES, **DIRECTION, "peer": (None, None, 1, 2)}, 2),
+    "blind-operator": Kind(blind_operator, MACHINES),
+    "lose-packets": Kind(lose_packets, {**ON, "percent": (10, 30, 30), **LASTING}),
+    "stop-proxy": Kind(partial(on_machines, has_no_proxy=True), {**ON, **LASTING}),
+    "lag": Kind(lag, {"on": ("replica",), "scope": (None, "shard", "shard"), "for": (None, None, 20_000)}, 2),
+    "slow-disk": Kind(
+        partial(on_machines, effect=Effect.MILD, disk="slow"), {**ON, "for": (None, 25_000)}, 2
+    ),
+    "stall-disk": Kind(partial(on_machines, disk="stalled"), MACHINES, 2),
+    "drift": Kind(drift, {**ON, "percent": (-5, 5)}),
+    "stop-operator": Kind(partial(on_operator, has_no_leader=True), LASTING, 2),
+    "stop-api": Kind(partial(on_operator, api="down"), LASTING),
+    "refuse-api-writes": Kind(partial(on_operator, api="read-only"), LASTING),
+    "outdate-status": Kind(outdate_status, LASTING),
+    "replace-leader": Kind(replace_leader),
+    "pause-leader": Kind(pause_leader, {"takes": (500, 3_000, 6_000)}),
+    "move-leader": Kind(move_leader, ON, is_fault=False),
+    "switch-over": Kind(switch_over, {"on": ("replica", "same"), "scope": (None, "all")}, 2, is_fault=False),
+    "delete-pod": Kind(delete_pod, PODS, 2, is_fault=False),
+    "drain": Kind(drain, {**ON, "for": (5_000, 20_000)}, is_fault=False),
+    "save": Kind(save, ON, is_fault=False),
+    "slow-write": Kind(
+        slow_write,
+        {"on": ("master",), "form": ("script", "function", "transaction"), "takes": (600, 3_000, 8_000)},
+        2,
+        is_fault=False,
+    ),
+    "slow-command": Kind(
+        slow_write, {"on": ("master",), "form": ("plain",), "takes": (800,)}, is_fault=False
+    ),
+    "repair": Kind(repair, weight=2, is_fault=False),
+    "workload": Kind(workload, weight=0, is_fault=False),
+    "wait": Kind(wait, weight=0, is_fault=False),
+    "observe": Kind(observe, weight=0, is_fault=False),
+}
+
+
+def perform(life: Life, step: Step) -> None:
+    """Run one step. A step whose victim does not exist does nothing."""
+    kind = KINDS[step.name]
+    life.audit.sample()
+    if not kind.has_victim:
+        kind.run(life, step)
+    elif victim := life.victim(step):
+        kind.run(life, step, victim)
+    if step.name in ("power-off", "lose-node", "force-delete", "delete-pod"):
+        life.audit.note_destruction()
