@@ -47,7 +47,7 @@ from redoubt.cluster.slots import ALL_SLOTS, key_slot, slots_of
 from redoubt.cluster.standalone_clients import StandaloneClients
 from redoubt.cluster.synchronous.member import Member
 from redoubt.cluster.synchronous.shard import SynchronousShard
-from redoubt.command_table.declare import WRITE, Row, flags_of
+from redoubt.command_table.declare import Row, flags_of
 from redoubt.command_table.gates import GATE_CLUSTER, GATE_LOADING
 from redoubt.interfaces import Link
 from redoubt.resp.replies import NO_REPLY, Reply
@@ -200,14 +200,18 @@ class Cluster(ClusterRouter):
                 return None
             return self.standalone_clients.refusal(ctx, flags_of(ctx, row, argv), argv)
         if ctx.is_redirected:
-            return self.redirect_port.refusal(ctx, row, argv)
-        if self.state.now_ms > self.fence.deadline_ms and row.flags & WRITE:
+            refusal: Reply = self.redirect_port.refusal(ctx, row, argv)
+        else:
             refusal = self.routing.refusal(ctx, row, argv)
-            if refusal is None and self.fence.engage_if_expired(self.state.now_ms) and ctx.may_postpone():
-                holds.postpone(ctx, argv, wait_reasons.FAILOVER)
-                return NO_REPLY
+        if refusal is not None or self.state.now_ms <= self.fence.deadline_ms:
             return refusal
-        return self.routing.refusal(ctx, row, argv)
+        return self._refusal_of_late_command(ctx, flags_of(ctx, row, argv), argv)
+
+    def _refusal_of_late_command(self, ctx: Session, flags: int, argv: list[bytes]) -> Reply:
+        if not self.fence.stops(ctx, flags) or not self.availability.is_ok:
+            return None
+        holds.postpone(ctx, argv, wait_reasons.FAILOVER)
+        return NO_REPLY
 
     def redirect_waiters(self) -> None:
         """Redirect clients that are blocked on keys that this node no longer serves."""
@@ -225,16 +229,7 @@ class Cluster(ClusterRouter):
         if not self.is_cluster_mode:
             return self.standalone_clients.refusal(ctx, transaction.flags, argv)
         refusal = self.routing.refusal_of_transaction(ctx, row, argv, transaction)
-        is_late = self.state.now_ms > self.fence.deadline_ms and bool(transaction.flags & WRITE)
-        if (
-            refusal is None
-            and is_late
-            and self.fence.engage_if_expired(self.state.now_ms)
-            and ctx.may_postpone()
-        ):
-            holds.postpone(ctx, argv, wait_reasons.FAILOVER)
-            return NO_REPLY
-        return refusal
+        return self._refusal_of_late_command(ctx, transaction.flags, argv) if refusal is None else refusal
 
     def may_full_sync(self, replid: str, replid2: str, offset: int) -> bool:
         return self.role.may_full_sync(replid, replid2)

@@ -138,14 +138,12 @@ class StandaloneClients:
             self.manual_failover.notice.give_back(self.state.now_ms)
             holds.postpone(ctx, argv, wait_reasons.FAILOVER)
             return NO_REPLY
-        if not is_write or ctx.is_atomic or ctx.is_blocked:
-            return None
-        if self.fence.engage_if_expired(self.state.now_ms):
+        if self.fence.stops(ctx, flags):
             if not self.availability.is_ok:
                 return self._close_soon(ctx)
             holds.postpone(ctx, argv, wait_reasons.FAILOVER)
             return NO_REPLY
-        if can_find_master(ctx):
+        if not is_write or ctx.is_atomic or ctx.is_blocked or can_find_master(ctx):
             return None
         if self.is_candidate:
             holds.postpone(ctx, argv, wait_reasons.FAILOVER)

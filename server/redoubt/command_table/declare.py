@@ -451,7 +451,7 @@ def _gates(row: Row) -> int:
         gates |= gate.GATE_AUTH | gate.GATE_ACL
     if not flags & UNQUEUED or row.name == "exec":
         gates |= gate.GATE_MULTI
-    if row.key_specs or flags & (MOVABLE_KEYS | MAY_REPLICATE) or row.name == "exec":
+    if row.key_specs or flags & (MOVABLE_KEYS | WRITE | MAY_REPLICATE) or row.name == "exec":
         gates |= gate.GATE_CLUSTER
     if (gates & gate.GATE_CLUSTER or flags & (WRITE | READONLY)) and not flags & PUBSUB:
         gates |= gate.GATE_SYNCHRONOUS | gate.GATE_NO_QUORUM

@@ -28,7 +28,8 @@ from redoubt.cluster.bus.gossip import Gossip
 from redoubt.cluster.failover.witness_lease import FOREVER_MS, WitnessLease
 from redoubt.cluster.model.nodes import ClusterNode
 from redoubt.cluster.model.topology import Topology
-from redoubt.state.server import ServerState
+from redoubt.command_table.declare import MAY_REPLICATE, WRITE
+from redoubt.state.server import ServerState, Session
 
 PAUSE_REASON: Final = "cluster majority"
 # The fraction of the node timeout without a majority after which the fence engages.
@@ -96,6 +97,12 @@ class WriteFence:
         """Apply a lease that has become necessary since the last tick, which a freeze could delay."""
         if self.deadline_ms == FOREVER_MS and self.topology.witnesses.node_ids and self.is_needed():
             self.deadline_ms = self.lease.end_ms()
+
+    def stops(self, ctx: Session, flags: int) -> bool:
+        """Return whether a command must wait. A blocked command stays blocked, because of the pause."""
+        if not flags & (WRITE | MAY_REPLICATE) or ctx.is_atomic:
+            return False
+        return self.engage_if_expired(self.state.now_ms) and not ctx.is_blocked
 
     def engage_if_expired(self, now_ms: int) -> bool:
         """Engage the fence if the deadline has passed. Return whether the fence is engaged."""
