@@ -94,7 +94,6 @@ class Host:
         self.is_off = False
         self.is_disk_stalled = False
         self.is_blocked = False  # The process is frozen inside a write to the stalled disk.
-        self.blocked_ms = 0
         self.fsync_ms = 0  # The duration of a background fsync.
         self.tickers = 0  # A generation counter. Rescheduling or thawing cancels the earlier tick.
         self.tick_due_ms = 0

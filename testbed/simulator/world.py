@@ -209,7 +209,7 @@ class World(Network):
         if host.is_blocked and host.node is not None:
             host.is_blocked = False
             self.thaw(address)
-            self._finish_turn(host, host.node, self.now_ms - host.blocked_ms)
+            self._finish_turn(host, host.node)
 
     def drop_unsent(self) -> None:
         """Discard the bytes that a partition holds from processes that have ended, as a power loss does."""
@@ -284,10 +284,10 @@ class World(Network):
         if not host.is_blocked:
             self._finish_turn(host, node)
 
-    def _finish_turn(self, host: Host, node: Node, stall_ms: int = 0) -> None:
+    def _finish_turn(self, host: Host, node: Node) -> None:
         is_held = node.state.replication.holds_replies()
         if node.state.cluster is not None:
-            is_held = node.state.cluster.holds_replies(stall_ms, host.clock.read(self.now_ms)) or is_held
+            node.state.cluster.hold_late_replies(host.clock.read(self.now_ms))
         self._flush(host, node, is_held)
         if host.exit_code is not None or host.is_dying:
             self.kill(host.address)
@@ -349,7 +349,6 @@ class World(Network):
             files.perform(host, effect, host.clock.read(self.now_ms))
             if host.is_disk_stalled and isinstance(effect, files.BLOCKING):
                 host.is_blocked = host.is_frozen = True
-                host.blocked_ms = self.now_ms
 
     def _end_fsync(self, host: Host, node: Node, effect: SyncFile) -> None:
         if host.node is node and (host.is_frozen or host.is_disk_stalled):

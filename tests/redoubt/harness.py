@@ -86,6 +86,8 @@ class Harness:
                     self.fulfil(effect)
             self.node.state.replication.before_flush(self.now_ms)
             self.flush_log()
+            if self.node.state.cluster is not None:
+                self.node.state.cluster.hold_late_replies(self.now_ms)
             for lane in self.node.state.dirty_lanes:
                 links, lane[:] = list(lane), []
                 for link in links:

@@ -22,11 +22,10 @@ from redoubt.cluster.bus.transport import Bus
 from redoubt.cluster.failover.availability import Availability
 from redoubt.cluster.failover.claims import SlotClaims
 from redoubt.cluster.failover.election import Election
-from redoubt.cluster.failover.late_replies import LateReplies
 from redoubt.cluster.failover.manual_failover import ManualFailover
 from redoubt.cluster.failover.roles import Roles
 from redoubt.cluster.failover.voting import Voter
-from redoubt.cluster.failover.witness_lease import WitnessLease
+from redoubt.cluster.failover.witness_lease import FOREVER_MS, WitnessLease
 from redoubt.cluster.failover.write_fence import PROBE_DIVISOR, STALL_DIVISOR, WriteFence
 from redoubt.cluster.health.sick_master import SickMaster
 from redoubt.cluster.managed.notifications import Notifications
@@ -39,7 +38,7 @@ from redoubt.cluster.model.ports import own_bus_port, own_ports
 from redoubt.cluster.model.topology import Topology
 from redoubt.cluster.model.witnesses import Witnesses
 from redoubt.cluster.redirect_port import RedirectPort
-from redoubt.cluster.routing import Routing
+from redoubt.cluster.routing import DOWN, Routing
 from redoubt.cluster.sentinel.port import SentinelPort
 from redoubt.cluster.slot_sweeper import SlotSweeper
 from redoubt.cluster.slot_usage import SlotUsage
@@ -47,7 +46,7 @@ from redoubt.cluster.slots import ALL_SLOTS, key_slot, slots_of
 from redoubt.cluster.standalone_clients import StandaloneClients
 from redoubt.cluster.synchronous.member import Member
 from redoubt.cluster.synchronous.shard import SynchronousShard
-from redoubt.command_table.declare import Row, flags_of
+from redoubt.command_table.declare import WRITE, Row, flags_of
 from redoubt.command_table.gates import GATE_CLUSTER, GATE_LOADING
 from redoubt.interfaces import Link
 from redoubt.resp.replies import NO_REPLY, Reply
@@ -104,7 +103,6 @@ class Cluster(ClusterRouter):
             state, self.topology, self.bus, self.gossip, self.claims, self.election
         )
         self.fence = WriteFence(state, self.topology, self.gossip, self.lease, now_ms)
-        self.late_replies = LateReplies(state, self.topology, self.fence)
         member = Member(state, self.topology, self.file, self.settle)
         self.synchronous = SynchronousShard(member, self.manual_failover, self.fence, self.failures)
         self.election.guard = self.synchronous.takeover
@@ -169,6 +167,7 @@ class Cluster(ClusterRouter):
         self.announce_self()
         for name in ANNOUNCED:
             self.state.config.on_change(name, self.announce_self)
+        self.state.config.on_change("cluster-node-timeout", self._node_timeout_changed)
         self.state.config.on_change("dir", self._dir_changed)
         self.state.config.on_change("stable-addresses", self.redirect_port.addresses_changed)
         self.usage.start()
@@ -208,8 +207,11 @@ class Cluster(ClusterRouter):
         return self._refusal_of_late_command(ctx, flags_of(ctx, row, argv), argv)
 
     def _refusal_of_late_command(self, ctx: Session, flags: int, argv: list[bytes]) -> Reply:
-        if not self.fence.stops(ctx, flags) or not self.availability.is_ok:
+        if not self.fence.stops(ctx, flags):
             return None
+        if not self.availability.is_ok:
+            # Routing has refused all commands with keys. Redis lets an administrator flush a failed cluster.
+            return DOWN if flags & WRITE and self.role.is_managed else None
         holds.postpone(ctx, argv, wait_reasons.FAILOVER)
         return NO_REPLY
 
@@ -244,8 +246,8 @@ class Cluster(ClusterRouter):
         is_confirmed = self.fence.is_confirmed(self.state.now_ms)
         return is_confirmed and self.role.is_assigned and self.topology.myself.is_master
 
-    def holds_replies(self, stall_ms: int, now_ms: int) -> bool:
-        return self.late_replies.must_wait(stall_ms, now_ms)
+    def hold_late_replies(self, now_ms: int) -> None:
+        self.fence.check_replies(now_ms)
 
     def is_changing_owner(self, key: bytes) -> bool:
         return key_slot(key) in self.routing.held
@@ -337,6 +339,12 @@ class Cluster(ClusterRouter):
         due_ms = sooner(due_ms, self.synchronous.next_tick_ms())
         return sooner(due_ms, self.manual_failover.next_tick_ms(self.state.now_ms))
 
+    def _node_timeout_changed(self) -> str:
+        """Apply a shorter timeout from the next write on."""
+        if self.role.is_assigned:
+            self.fence.tick(self.state.now_ms)
+        return ""
+
     def _restart_ping_timers(self, now_ms: int) -> None:
         """Restart the PING timeouts after a stall of this process, so that peers have time to answer."""
         for node in self.topology.nodes.values():
@@ -386,11 +394,11 @@ class Cluster(ClusterRouter):
             self.migrations.role_changed(now_ms)
             self.voter.role_changed(now_ms)
             if self.topology.myself.is_replica:
-                self.fence.lift()
+                self.fence.lift(FOREVER_MS)
             # Announce immediately. A voter that does not know this replica's master cannot elect the replica.
             self.gossip.announce(now_ms)
         if self.role.is_assigned:
-            self.fence.limit_to_lease()
+            self.fence.arm(now_ms)
         if self.synchronous.is_used():
             self.synchronous.settle(now_ms)
         if self.state.sites.is_active:

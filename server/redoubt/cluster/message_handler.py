@@ -57,13 +57,13 @@ class MessageHandler(BusHandler):
         self.cluster.failures.refused(node, now_ms)
         self.cluster.voter.connection_refused(node, now_ms)
 
-    def pinged_while_busy(self, link: BusLink, now_ms: int) -> None:
+    def pinged_while_busy(self, link: BusLink, message: Message, now_ms: int) -> None:
         cluster, node = self.cluster, link.node
         assert node is not None
+        node.heard_ms = now_ms  # A voter must not vote against a master that it has just confirmed.
         cluster.lease.note_return(node, now_ms)
-        cluster.fence.limit_to_lease()
-        is_confirmed = cluster.lease.confirm(node, node.node_id, now_ms)
-        cluster.gossip.pong(link, node, None, now_ms, 0 if is_confirmed else messages.MARK_STALE_CLAIM)
+        cluster.fence.arm(now_ms)
+        cluster.gossip.pong(link, node, None, now_ms, self._verdict(node, message, now_ms))
 
     def settle(self, now_ms: int) -> None:
         self.cluster.settle(now_ms)
@@ -132,14 +132,7 @@ class MessageHandler(BusHandler):
         is_meet = message.kind == messages.MEET
         if link.is_inbound:
             cluster.membership.learn_own_address(link, is_meet)
-        mark_flags = 0
-        if sender is not None and not message.master_id:
-            is_stale = cluster.claims.newer_owner(message.slots, message.config_epoch, sender) is not None
-            is_stale = is_stale or cluster.voter.is_being_replaced(sender, message.config_epoch, now_ms)
-            mark_flags = messages.MARK_STALE_CLAIM if is_stale else 0
-        if not cluster.lease.confirm(sender, message.sender, now_ms):
-            mark_flags = messages.MARK_STALE_CLAIM
-        cluster.gossip.pong(link, sender, message, now_ms, mark_flags)
+        cluster.gossip.pong(link, sender, message, now_ms, self._verdict(sender, message, now_ms))
         if sender is None:
             if is_meet and message.sender != cluster.topology.myself.node_id:
                 cluster.membership.handle_meet(link, message, now_ms)
@@ -147,6 +140,17 @@ class MessageHandler(BusHandler):
         if link.is_inbound and cluster.membership.update_address(sender, link, message):
             cluster.roles.align_replication()
         self._apply_heartbeat(sender, message, now_ms)
+
+    def _verdict(self, sender: ClusterNode | None, ping: Message, now_ms: int) -> int:
+        """Return the marks of a PONG, which confirms the sender's role unless it has MARK_STALE_CLAIM."""
+        cluster = self.cluster
+        is_stale = not cluster.lease.confirm(sender, ping.sender, now_ms)
+        if sender is not None and not ping.master_id:
+            is_stale = is_stale or cluster.voter.is_being_replaced(sender, ping.config_epoch, now_ms)
+            is_stale = (
+                is_stale or cluster.claims.newer_owner(ping.slots, ping.config_epoch, sender) is not None
+            )
+        return messages.MARK_STALE_CLAIM if is_stale else 0
 
     def _handle_pong(self, link: BusLink, sender: ClusterNode | None, message: Message, now_ms: int) -> None:
         """Handle a PONG: an answer on an outbound link, or an announcement on an inbound link."""

@@ -7,8 +7,9 @@ The dispatcher samples durations instead of reading the clock for every command.
 - around one in 61 other commands, whose duration is extrapolated to the untimed commands,
 - at both ends of a pipeline batch, a transaction and a script.
 
-That is enough to notice everything slow (`redoubt.dispatch.slow_commands`) and to keep the command time
-current (`redoubt.dispatch.command_time`). Source: Redis's processCommand.
+That is enough to notice everything slow (`redoubt.dispatch.slow_commands`), to keep the command time
+current (`redoubt.dispatch.command_time`), and to send heartbeats (`redoubt.hooks.long_work`).
+Source: Redis's processCommand.
 """
 
 from __future__ import annotations
@@ -247,11 +248,13 @@ class CommandDispatcher(Dispatcher):
             self.unit_refresh_at_us = self.time.refresh_at_us
             self.state.memory.unit.is_running = True
         self.unit_depth += 1
+        self.long_work.begin()
         self.state.replication.begin_unit()
 
     def end_unit(self) -> None:
         """End an execution unit. The outermost unit propagates its writes, then serves blocked clients."""
         self.unit_depth -= 1
+        self.long_work.end(self.state.process)
         if not self.unit_depth:
             self.state.memory.unit.end()
             if self.time.refresh_at_us != self.unit_refresh_at_us:
@@ -342,6 +345,8 @@ class CommandDispatcher(Dispatcher):
             monitors.feed(ctx, row, argv)
         end_us = self.clock_us()
         duration_us = end_us - start_us
+        if self.long_work.depth:
+            self.long_work.report(self.state.process, start_us, end_us)
         if self.last_queued is not None:
             self.check_untimed(ctx, self.last_queued, end_us)
             self.last_queued = None

@@ -68,12 +68,11 @@ class ClusterHook:
         """Return whether this node is a master and no replica can have been elected in its place."""
         return True
 
-    def holds_replies(self, stall_ms: int, now_ms: int) -> bool:
-        """Return whether client replies must wait, because a replica may have been promoted during a stall.
+    def hold_late_replies(self, now_ms: int) -> None:
+        """Take the replies out of the clients' lane whose writes a promoted replica may lack.
 
-        Call this in every iteration, between the writes to the replicas and those to the clients.
+        Call this before every flush of that lane, with a time that is read after the flush to the replicas.
         """
-        return False
 
     def is_changing_owner(self, key: bytes) -> bool:
         """Return whether the key must not change, because its slot is being handed over right now."""

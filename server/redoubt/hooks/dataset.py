@@ -98,10 +98,6 @@ class ScriptingHook:
         """Free the garbage of the Lua interpreters if it may reach this size, unless a script is running."""
         raise AssertionError
 
-    def send_heartbeat(self) -> None:
-        """Serve the cluster bus and the health port, if a running script has kept them waiting."""
-        raise AssertionError
-
     def memory_stats(self) -> list[tuple[str, int]]:
         """Return the scripting fields of INFO memory."""
         raise AssertionError

@@ -122,10 +122,10 @@ class ProcessHook:
         """Serve all clients except the caller from inside a long-running script."""
 
     def send_heartbeat(self) -> None:
-        """Serve only the cluster bus and the health port from inside a script."""
+        """Serve only the cluster bus and the health port from inside long work (`long_work.py`)."""
 
-    def script_ended(self) -> None:
-        """Handle the end of a script that called `serve_others` or `send_heartbeat`."""
+    def long_work_ended(self) -> None:
+        """Handle the end of work that called `serve_others` or `send_heartbeat`."""
 
     def send_blocking_request(
         self, host: str, port: int, request: list[bytes], count: int, timeout_ms: int

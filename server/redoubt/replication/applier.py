@@ -92,6 +92,7 @@ class Applier:
         whole_bytes = self._applied_bytes
         applied: list[bytes] = []
         start, commands, self.written_bytes = whole_bytes, session.commands_processed, 0
+        self.state.dispatcher.long_work.begin()
         try:
             argv = self.held or parser.next()
             self.held = None
@@ -122,6 +123,8 @@ class Applier:
                 argv = parser.next()
         except ProtocolError as error:
             self.failure = f"the replication stream is invalid: {error.text.decode('latin-1')!a}"
+        finally:
+            self.state.dispatcher.long_work.end(self.state.process)
         if self.written_bytes and not self.is_foreign:
             self.replica.stream.written_offset = self.replica.replication.offset + self.written_bytes
         return applied + self._take(whole_bytes) if applied else self._take(whole_bytes)

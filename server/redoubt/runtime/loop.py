@@ -250,7 +250,7 @@ class Runtime(Reactor):
         is_held = state.replication.holds_replies()
         for lane in range(len(lanes)):
             if lane == LANE_CLIENT:
-                is_held = self.holds_late_replies() or is_held
+                self.hold_late_replies()
                 if is_held:
                     continue
             links = lanes[lane]
@@ -268,13 +268,12 @@ class Runtime(Reactor):
             self.network.resume_reading()
         return is_held
 
-    def holds_late_replies(self) -> bool:
-        """Return whether the replies must wait, because this or an earlier iteration has stalled."""
+    def hold_late_replies(self) -> None:
+        """Pass the replies through the cluster's write fence. A long iteration needs the current time."""
         cluster = self.node.state.cluster
-        if cluster is None:
-            return False
-        stall_ms = (_clock_us() - self.iteration_began_ns // 1000) // 1000
-        return cluster.holds_replies(stall_ms, self.read_clock() if stall_ms else self.now_ms)
+        if cluster is not None:
+            is_long = _clock_us() - self.iteration_began_ns // 1000 >= 1000
+            cluster.hold_late_replies(self.read_clock() if is_long else self.now_ms)
 
     def plan_measurement(self) -> None:
         """Decide after how much output the socket queues could endanger the hard limit."""

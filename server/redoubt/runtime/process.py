@@ -130,7 +130,7 @@ class RunningProcess(ProcessHook):
         if self.busy is not None:
             self.busy.heartbeat.beat()
 
-    def script_ended(self) -> None:
+    def long_work_ended(self) -> None:
         if self.busy is not None:
             self.busy.finish()
 

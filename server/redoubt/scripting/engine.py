@@ -67,8 +67,6 @@ from redoubt.state.server import ServerState, Session
 
 log = logging.getLogger("redoubt")
 
-# How often a running script yields to the cluster bus. This suffices for a node timeout of one second.
-HEARTBEAT_INTERVAL_MS: Final = 100
 # Redis: LOAD_TIMEOUT_MS.
 LOAD_TIMEOUT_MS: Final = 500
 UNKNOWN: Final = ErrorReply(b"ERR Unknown Redis command called from script")
@@ -152,7 +150,6 @@ class ScriptEngine:
         if key_count and self.is_cluster_mode and not flags & FLAG_COMPATIBLE:
             run.slot = caller.db.slot_of(run.argv[3])
         run.started_ms = state.process.monotonic_ms()
-        run.heartbeat_ms = run.started_ms
         session = self.session()
         session.db = caller.db
         session.database = caller.database
@@ -198,8 +195,7 @@ class ScriptEngine:
         self.state.dispatcher.end_unit()
         if run.is_timed_out:
             self.state.set_gate(GATE_BUSY, False)
-        if run.heartbeat_ms != run.started_ms:
-            self.state.process.script_ended()
+            self.state.process.long_work_ended()
 
     # Commands of scripts.
 
@@ -346,7 +342,7 @@ class ScriptEngine:
             return None
         if self.state.memory.unit.failure is not None:
             return self.state.memory.unit.failure.text
-        self.send_heartbeat()
+        self.state.dispatcher.long_work.report(process, now_ms * 1000, now_ms * 1000)
         threshold_ms = self.state.config.busy_reply_threshold
         if not run.is_timed_out:
             elapsed_ms = now_ms - run.started_ms
@@ -359,20 +355,12 @@ class ScriptEngine:
                 "SCRIPT KILL" if run.is_eval else "FUNCTION KILL",
             )
             run.is_timed_out = True
-            run.heartbeat_ms = now_ms
             self.state.set_gate(GATE_BUSY, True)
         process.serve_others(run.caller)
         if run.is_killed:
             log.warning("Lua script killed by user with SCRIPT KILL.")
             return b"ERR Script killed by user with SCRIPT KILL..."
         return None
-
-    def send_heartbeat(self) -> None:
-        """Serve the cluster bus and the health port, if the running script has kept them waiting."""
-        run, now_ms = self.run, self.state.process.monotonic_ms()
-        if run is not None and now_ms - run.heartbeat_ms >= HEARTBEAT_INTERVAL_MS:
-            run.heartbeat_ms = now_ms
-            self.state.process.send_heartbeat()
 
     def busy_refusal(self) -> ErrorReply:
         """Return the BUSY error for the running script or function."""

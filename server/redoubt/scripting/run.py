@@ -49,7 +49,6 @@ class ScriptRun:
         self.is_eval = is_eval
         self.is_read_only = False
         self.started_ms = 0  # On the monotonic clock.
-        self.heartbeat_ms = 0  # When the bus and the health port were last served. Initially `started_ms`.
         self.has_written = False
         self.is_out_of_memory = False  # At the start of the run.
         self.is_timed_out = False

@@ -42,9 +42,6 @@ class Scripting(ScriptingHook):
         self.scripts.lua.collect_garbage(gain_bytes_min)
         self.libraries.lua.collect_garbage(gain_bytes_min)
 
-    def send_heartbeat(self) -> None:
-        self.engine.send_heartbeat()
-
     def busy_refusal(self) -> ErrorReply:
         return self.engine.busy_refusal()
 

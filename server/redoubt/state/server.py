@@ -21,6 +21,7 @@ from redoubt.data.storage.limits import Limits
 from redoubt.hooks.audit import AuditSink
 from redoubt.hooks.cluster import ClusterHook
 from redoubt.hooks.dataset import MaintenanceHook
+from redoubt.hooks.long_work import LongWork
 from redoubt.hooks.memory import UNCHECKED_BYTES, UNGUARDED, MemoryBudget
 from redoubt.hooks.persistence import AppendLogHook
 from redoubt.hooks.process import ProcessHook
@@ -509,6 +510,7 @@ class Dispatcher:
         # The changed (database, key) pairs that clients are blocked on, in order of change.
         self.ready_keys: list[tuple[int, bytes]] = []
         self.elements_changed = 0  # since the start, for save points
+        self.long_work = LongWork()
         # EXEC sets this to its last command, so that the slow log can name a slow run of untimed commands.
         self.last_queued: list[bytes] | None = None
 

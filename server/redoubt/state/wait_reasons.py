@@ -128,6 +128,8 @@ INDEXING: Final =      Reason("indexing",       Stage.BETWEEN,   Input.UNREAD,  
 UNREAD_OUTPUT: Final = Reason("unread_output",  Stage.BETWEEN,   Input.ADAPTIVE, End.FINISH,  False,  True)
 # A reply reveals writes that synchronous replicas have yet to confirm. Ends at synchronous-timeout.
 COMMIT: Final =        Reason("commit",         Stage.REPLYING,  Input.BUFFERED, End.FINISH,  False,  False)
+# The client's write has outlasted its master's right to acknowledge writes. Ends like FAILOVER.
+CONFIRMATION: Final =  Reason("confirmation",   Stage.BETWEEN,   Input.UNREAD,   End.FINISH,  False,  False)
 # fmt: on
 
 

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import select
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 
 import pytest
 
@@ -85,10 +86,37 @@ def test_a_long_write_is_answered_if_the_master_keeps_its_role(shard: Nodes) -> 
         assert client.ask("INCR", KEY) == 3
 
 
-def test_a_long_write_gets_no_reply_if_the_majority_stays_silent(shard: Nodes) -> None:
-    with running_script(shard, b"INCR", NODE_TIMEOUT_MS // 1000) as client, ExitStack() as stack:
-        for voter in shard.all[1:REPLICA]:
-            voter.pause()
-            stack.callback(voter.resume)
-        assert client.read_to_end() == b""
-    assert "this master may have been replaced" in shard.all[MASTER].log()
+def test_a_long_write_is_answered_only_when_a_silent_majority_returns(shard: Nodes) -> None:
+    with running_script(shard, b"INCR", NODE_TIMEOUT_MS // 1000) as client:
+        with ExitStack() as stack:
+            for voter in shard.all[1:REPLICA]:
+                voter.pause()
+                stack.callback(voter.resume)
+            until(lambda: "Cluster state changed: fail" in shard.all[MASTER].log(), "the majority is lost")
+            assert b"confirmation:clients=1," in shard.ask(MASTER, "INFO", "waits")
+            assert select.select([client.socket], [], [], 0)[0] == []
+        assert client.read() == 2
+
+
+def test_a_slow_write_is_answered_once_although_the_voters_must_apply_it_too() -> None:
+    """The script spends its time in few commands, so that Lua's instruction count never interrupts it."""
+    script = """
+    local stop = os.clock() + ARGV[1]
+    while os.clock() < stop do redis.call('ZUNIONSTORE', 'copy', 1, 'set') end
+    return redis.call('INCR', 'runs')
+    """
+    with ExitStack() as stack:
+        nodes = Nodes(stack, "--cluster-protocol", "no")
+        nodes.start("ours", "ours", "ours")
+        nodes.meet(1)
+        for replica in (1, 2):
+            nodes.follow(replica, MASTER)
+        voters = [nodes.node_id(at) for at in range(3)]
+        for at in range(3):
+            assert nodes.ask(at, "REDOUBT", "VOTERS", 1, 0, *voters).text == b"OK"
+        client = stack.enter_context(closing(nodes.all[MASTER].connect()))
+        assert client.ask("SADD", "set", *range(2_000)) == 2_000
+        nodes.set_node_timeout(NODE_TIMEOUT_MS)
+        assert client.ask("EVAL", script, 0, NODE_TIMEOUT_MS // 1000 + 1) == 1
+        assert client.ask("WAIT", 2, 0) == 2
+        assert [nodes.ask(at, "ROLE")[0] for at in range(3)] == [b"master", b"slave", b"slave"]

@@ -6,10 +6,12 @@ import hashlib
 
 import pytest
 
+from redoubt.cluster.wire import messages
 from redoubt.command_table.declare import MAY_REPLICATE, WRITE, all_rows
 from redoubt.command_table.gates import GATE_CLUSTER
-from redoubt.resp.replies import ErrorReply, encode_command
+from redoubt.resp.replies import ErrorReply, SimpleString, encode_command
 from tests.redoubt.cluster.peers import Stage
+from tests.redoubt.harness import Client
 
 ME, SECOND, THIRD, COPY = "a" * 40, "b" * 40, "c" * 40, "d" * 40
 TIMEOUT_MS = 3000
@@ -84,6 +86,113 @@ def test_a_read_does_not_wait_after_a_freeze(stage: Stage, words) -> None:
     client = stage.connect()
     stage.now_ms += 10 * TIMEOUT_MS
     assert client.ask(*words) == b"1"
+
+
+def stall_after(stage: Stage, client: Client, commands, duration_ms: int = TIMEOUT_MS) -> None:
+    """Run commands, and freeze the process before the end of that iteration."""
+    stage.node.received(client.link, b"".join(map(request_of, commands)), stage.now_ms)
+    stage.now_ms += duration_ms
+    stage.turn()
+
+
+def silence(stage: Stage, is_silent: bool = True) -> None:
+    for peer in stage.peers.values():
+        peer.answers = not is_silent
+
+
+def replace_master(stage: Stage) -> None:
+    copy = stage.peers[COPY]
+    copy.master_id, copy.slots, copy.config_epoch = "", stage.cluster.topology.myself.slots, 9
+    copy.say(copy.message(messages.PING))
+
+
+@pytest.mark.parametrize("commands", WRITES.values(), ids=WRITES)
+def test_the_reply_to_a_stalled_write_waits_for_the_voters_and_delays_no_other_client(stage: Stage, commands):
+    writer, other = stage.connect(), stage.connect()
+    silence(stage)
+    stall_after(stage, writer, commands)
+    stage.talk(3 * TIMEOUT_MS)
+    assert writer.received == b""
+    assert other.ask("PING") == SimpleString(b"PONG")
+    silence(stage, False)
+    stage.talk(TIMEOUT_MS)
+    assert len(writer.replies()) == len(commands)
+    assert writer.ask("EXISTS", "bar") in (0, 1)
+
+
+@pytest.mark.parametrize("commands", WRITES.values(), ids=WRITES)
+def test_a_replaced_master_never_sends_the_reply_to_a_stalled_write(stage: Stage, commands) -> None:
+    writer = stage.connect()
+    stall_after(stage, writer, commands)
+    replace_master(stage)
+    assert (writer.received, writer.is_closed) == (b"", True)
+
+
+def test_the_news_of_a_successor_can_arrive_in_the_stalled_iteration(stage: Stage) -> None:
+    writer = stage.connect()
+    stage.node.received(writer.link, request_of(["INCR", "bar"]), stage.now_ms)
+    stage.now_ms += TIMEOUT_MS
+    replace_master(stage)
+    assert (writer.received, writer.is_closed) == (b"", True)
+
+
+def test_answers_from_before_a_second_freeze_confirm_nothing(stage: Stage) -> None:
+    writer = stage.connect()
+    stall_after(stage, writer, WRITES["command"])
+    stage.turn()
+    stage.now_ms += TIMEOUT_MS
+    silence(stage)
+    stage.exchange()  # The PONGs have waited in the sockets.
+    assert writer.received == b""
+
+
+def test_a_pipeline_continues_after_its_stalled_write(stage: Stage) -> None:
+    writer = stage.connect()
+    stall_after(stage, writer, WRITES["command"] * 5_000)
+    stage.talk(300)
+    assert writer.replies() == list(range(2, 5_002))
+
+
+@pytest.mark.parametrize(("commands", "duration_ms"), [(WRITES["script"], 500), ([READS["command"]], 9_000)])
+def test_a_short_stall_or_a_read_holds_no_reply(stage: Stage, commands, duration_ms: int) -> None:
+    client = stage.connect()
+    silence(stage)
+    stall_after(stage, client, commands, duration_ms)
+    assert len(client.replies()) == 1
+
+
+def test_a_master_without_a_majority_acknowledges_nothing_before_its_deadline_either(stage: Stage) -> None:
+    client = stage.connect()
+    for peer in stage.peers.values():
+        peer.die()
+    stage.exchange()
+    client.send(request_of(["INCR", "bar"]))
+    assert client.replies() in ([], [ErrorReply(b"CLUSTERDOWN The cluster is down")])
+    assert stage.node.state.keyspaces[0].lookup(b"bar", 0) in (1, b"1")
+
+
+def test_an_administrator_can_flush_a_failed_cluster_as_on_redis() -> None:
+    stage = Stage(SHARDED, "--cluster-node-timeout", str(TIMEOUT_MS))
+    stage.node.state.replication.aof_started()
+    silence(stage)
+    stage.talk(2 * TIMEOUT_MS)
+    assert stage.connect().ask("FLUSHALL") == SimpleString(b"OK")
+
+
+@pytest.mark.parametrize(("epoch", "is_stale"), [(2, False), (0, True)])
+def test_a_busy_voter_confirms_only_a_current_claim(epoch: int, is_stale: bool) -> None:
+    stage = Stage(SHARDED)
+    stage.talk(300)
+    peer = stage.peers[SECOND]
+    ping = peer.message(messages.PING)
+    peer.say(ping)
+    ping.config_epoch, ping.slots = epoch, stage.peers[THIRD if is_stale else SECOND].slots
+    stage.cluster.bus.received_while_busy(
+        stage.cluster.topology.nodes[SECOND].inbound, messages.encode(ping), stage.now_ms
+    )
+    peer.got.clear()
+    stage.turn()
+    assert [bool(one.mark_flags & messages.MARK_STALE_CLAIM) for one in peer.got] == [is_stale]
 
 
 def test_every_command_that_may_write_meets_the_gate() -> None:

@@ -65,8 +65,8 @@ class BusHandler:
         """Handle one decoded message."""
         raise AssertionError
 
-    def pinged_while_busy(self, link: BusLink, now_ms: int) -> None:
-        """Answer a known node's PING without changing any state, because a script is running."""
+    def pinged_while_busy(self, link: BusLink, message: Message, now_ms: int) -> None:
+        """Answer a known node's PING without changing the topology, because a command is running."""
         raise AssertionError
 
     def settle(self, now_ms: int) -> None:
@@ -311,17 +311,17 @@ class Bus(LinkOwner):
         """Answer a known node's PINGs, and buffer all other packets until the next `received`.
 
         Peers see that this node is alive, but cannot change the topology, the role or the data under a
-        running script. The claims and gossip of an answered PING are dropped, because the next PING repeats
-        them.
+        running command. The claims and gossip of an answered PING are dropped, because the next PING repeats
+        them. A PING that starts a switchover is not repeated, so it waits too.
         """
         node = link.node
         try:
             for packet in self._packets(link, data):
                 message = self._decode(link, packet)
-                is_ping = message is not None and message.kind == messages.PING
-                if message is not None and is_ping and node is not None and message.sender == node.node_id:
+                is_known = message is not None and node is not None and message.sender == node.node_id
+                if message is not None and is_known and _is_plain_ping(message):
                     self.received_count[messages.PING] += 1
-                    self.handler.pinged_while_busy(link, now_ms)
+                    self.handler.pinged_while_busy(link, message, now_ms)
                 else:
                     link.postponed.append(packet)
                     link.postponed_bytes += len(packet)
@@ -480,3 +480,8 @@ class Bus(LinkOwner):
             link.out.clear()
         for bound in self.bound_links:
             bound.out.clear()
+
+
+def _is_plain_ping(message: Message) -> bool:
+    is_order = message.mark_flags & (messages.MARK_SUCCEED | messages.MARK_NOTICE) != 0
+    return message.kind == messages.PING and not is_order

@@ -25,6 +25,7 @@ from typing import Final
 
 from redoubt.clients import pauses
 from redoubt.cluster.bus.gossip import Gossip
+from redoubt.cluster.failover.late_replies import LateReplies
 from redoubt.cluster.failover.witness_lease import FOREVER_MS, WitnessLease
 from redoubt.cluster.model.nodes import ClusterNode
 from redoubt.cluster.model.topology import Topology
@@ -55,7 +56,7 @@ class WriteFence:
         self.topology = topology
         self.gossip = gossip
         self.lease = lease
-        # A write after this time must call `engage_if_expired` first.
+        # Writes may run, and their replies may leave, until this time. It is 0 while the fence is engaged.
         self.deadline_ms = FOREVER_MS
         self.times_engaged = 0
         self._engaged_ms = 0  # 0 while the fence is lifted
@@ -64,6 +65,11 @@ class WriteFence:
         # When the fence last lifted. Voters that answer but are still flagged FAIL must not re-engage it at
         # once.
         self._lifted_ms = 0
+        self._late_replies = LateReplies(state)
+        # The deadline under which this iteration has admitted writes. Unlike `deadline_ms`, it survives a
+        # demotion in the same iteration.
+        self._admitted_until_ms = FOREVER_MS
+        self._answered_offset = 0  # the end of the last write whose reply has left
 
     @property
     def is_engaged(self) -> bool:
@@ -71,32 +77,62 @@ class WriteFence:
 
     def is_confirmed(self, now_ms: int) -> bool:
         """Return whether this master can rule out that a replica was elected in its place."""
-        return not self.is_engaged and now_ms <= self.deadline_ms
+        return now_ms <= self.deadline_ms
+
+    def check_replies(self, now_ms: int) -> None:
+        """Hold the replies to writes that have reached the replicas' links after the deadline.
+
+        A freeze, a blocked disk or a long command can come between the admission of a write and those links.
+        The replies wait without a timeout, because a closed client would repeat a write that has succeeded.
+        A synchronous write needs no such check, because a replica confirms it before its reply leaves.
+        """
+        replication, late = self.state.replication, self._late_replies
+        offset, myself = replication.last_write_offset(), self.topology.myself
+        if offset != self._answered_offset and 0 < self._admitted_until_ms < now_ms:
+            has_successor = myself.is_replica or (bool(myself.replicas) and self.engage_if_expired(now_ms))
+            if has_successor and not replication.synchronous.is_on:
+                late.hold()
+        if late.sessions:
+            if myself.is_replica:
+                late.drop("its write was delayed, and this master has been replaced meanwhile")
+                replication.replies_dropped(self._answered_offset)
+            elif not self.engage_if_expired(now_ms):
+                late.send()
+        if not late.sessions:
+            self._answered_offset = offset
+        if not self.state.memory.unit.is_running:  # A busy script has yet to propagate its writes.
+            self._admitted_until_ms = self.deadline_ms
 
     def tick(self, now_ms: int) -> None:
         """Probe the voters, advance the deadline, and engage the fence if the deadline has passed."""
         self.engage_if_expired(now_ms)
         if not self.is_needed():
-            self.lift()
-            self.deadline_ms = FOREVER_MS
+            self.lift(FOREVER_MS)
             return
         self.answered(now_ms)  # The witnesses or the voters may have changed.
         if self.needs_quorum():
             self._probe(now_ms)
-        self.deadline_ms = min(self._majority_deadline_ms(now_ms), self.lease.end_ms())
-        self.engage_if_expired(now_ms)
+        if not self.is_engaged:
+            self._set_deadline(min(self._majority_deadline_ms(now_ms), self.lease.end_ms()))
+            self.engage_if_expired(now_ms)
+
+    def _set_deadline(self, deadline_ms: int) -> None:
+        self.deadline_ms = deadline_ms
+        if self._admitted_until_ms in (0, FOREVER_MS):
+            self._admitted_until_ms = deadline_ms
 
     def _majority_deadline_ms(self, now_ms: int) -> int:
         if not self.needs_quorum():
             return FOREVER_MS
         timeout_ms = self.state.config.cluster_node_timeout
         silence_ms = timeout_ms * SILENCE_SHARE[0] // SILENCE_SHARE[1]
-        return min(self._heard_majority_ms() + silence_ms, now_ms + timeout_ms // STALL_DIVISOR)
+        heard_ms = self._of_majority([voter.heard_ms for voter in self._others()])
+        return min(heard_ms + silence_ms, now_ms + timeout_ms // STALL_DIVISOR)
 
-    def limit_to_lease(self) -> None:
-        """Apply a lease that has become necessary since the last tick, which a freeze could delay."""
-        if self.deadline_ms == FOREVER_MS and self.topology.witnesses.node_ids and self.is_needed():
-            self.deadline_ms = self.lease.end_ms()
+    def arm(self, now_ms: int) -> None:
+        """Set a deadline that has become necessary since the last tick, which a freeze could delay."""
+        if self.deadline_ms == FOREVER_MS and self.is_needed():
+            self._set_deadline(min(self._majority_deadline_ms(now_ms), self.lease.end_ms()))
 
     def stops(self, ctx: Session, flags: int) -> bool:
         """Return whether a command must wait. A blocked command stays blocked, because of the pause."""
@@ -119,16 +155,14 @@ class WriteFence:
         self._ticked_ms = now_ms
 
     def engage_if_minority(self, now_ms: int) -> None:
-        """Engage the fence if the unsuspected voters no longer form a majority."""
+        """Handle the fact that the unsuspected voters no longer form a majority."""
         if self.is_engaged or not self.needs_quorum() or now_ms - self._lifted_ms < PROBE_AGAIN_MS:
             return
-        reachable = [voter for voter in self._others() if not voter.is_suspected]
-        if len(reachable) < self._others_needed():
-            self.engage(now_ms)
+        self.engage(now_ms)
 
     def engage(self, now_ms: int) -> None:
         """Pause writes and ping the voters."""
-        self._engaged_ms = now_ms
+        self._engaged_ms, self.deadline_ms = now_ms, 0
         self._asked_ms = now_ms
         self.times_engaged += 1
         awaited = "a witness or the operator" if now_ms > self.lease.end_ms() else "a majority of the masters"
@@ -137,8 +171,9 @@ class WriteFence:
         for voter in self._others():
             self.gossip.ping(voter, now_ms)
 
-    def lift(self) -> None:
-        """Resume writes."""
+    def lift(self, deadline_ms: int) -> None:
+        """Permit writes until this time."""
+        self._set_deadline(deadline_ms)
         if self.is_engaged:
             self._engaged_ms = 0
             self._lifted_ms = self.state.now_ms
@@ -154,14 +189,18 @@ class WriteFence:
         if not self.is_engaged:
             return
         if not self.is_needed():
-            self.lift()
+            self.lift(FOREVER_MS)
             return
-        lease_end_ms = self.lease.end_ms()
-        answers = [voter for voter in self._others() if voter.answered_ms >= self._engaged_ms]
-        if len(answers) >= self._others_needed() and now_ms <= lease_end_ms:
-            self.lift()
+        deadline_ms = self.lease.end_ms()
+        if self.needs_quorum():
+            # The deadline counts from the PINGs, because this process may have been frozen since.
+            confirmed_ms = self._of_majority([voter.answered_ms for voter in self._others()])
+            if confirmed_ms < self._engaged_ms:
+                return
             stall_ms = self.state.config.cluster_node_timeout // STALL_DIVISOR
-            self.deadline_ms = min(now_ms + stall_ms, lease_end_ms)
+            deadline_ms = min(deadline_ms, confirmed_ms + stall_ms)
+        if now_ms <= deadline_ms:
+            self.lift(deadline_ms)
 
     def _others(self) -> list[ClusterNode]:
         myself = self.topology.myself
@@ -181,11 +220,10 @@ class WriteFence:
         """Return how many other voters a majority needs."""
         return self.topology.quorum() - int(self.topology.is_voter(self.topology.myself))
 
-    def _heard_majority_ms(self) -> int:
-        """Return the latest time since which a majority, including this node, has been heard."""
-        heard = sorted([voter.heard_ms for voter in self._others()], reverse=True)
+    def _of_majority(self, times_ms: list[int]) -> int:
+        """Return the latest time that a majority has reached, given a time for each other voter."""
         needed = self._others_needed()
-        return heard[needed - 1] if needed <= len(heard) else 0
+        return sorted(times_ms, reverse=True)[needed - 1] if needed <= len(times_ms) else 0
 
     def _probe(self, now_ms: int) -> None:
         """Ping quiet voters: all in a small cluster, otherwise as many as a majority lacks.
@@ -201,7 +239,7 @@ class WriteFence:
         missing = max(self._others_needed(), VOTERS_HEARD_MIN) - heard
         first = int(self.state.random.random() * len(others))  # so that nodes do not all ping the same voters
         for voter in others[first:] + others[:first]:
-            owes_answer = is_asking and voter.answered_ms < self._engaged_ms
+            owes_answer = is_asking and voter.answered_ms < max(self._engaged_ms, now_ms - quiet_ms)
             is_quiet = not voter.ping_sent_ms and now_ms - voter.heard_ms > quiet_ms
             if owes_answer or (is_quiet and missing > 0):
                 missing -= 1

@@ -194,7 +194,7 @@ class Governor(Budget):
             reclaim = self.reclaim
             while self.holds_writes and reclaim is not None and reclaim is self.reclaim:
                 self.run_slice()
-                self.state.scripting.send_heartbeat()
+                self._report_long_work()
         fits = self.real_bytes + self.reserved_bytes <= self.levels.writes
         if not fits and self.state.gates & GATE_LOADING and not self._has_warned_of_load:
             self._has_warned_of_load = True
@@ -213,9 +213,13 @@ class Governor(Budget):
             return
         reclaim.is_urgent = True
         while self._continue(reclaim):
-            self.state.scripting.send_heartbeat()
+            self._report_long_work()
             if time_slice.is_over() and not self.unit.has_written:
                 return
+
+    def _report_long_work(self) -> None:
+        now_us = self.clock_us()
+        self.state.dispatcher.long_work.report(self.state.process, now_us, now_us)
         # The command's own memory is temporary, so this pass does not show what fits.
         self._settled_overhead = self.measure() - data_bytes(self.state)
         self.reclaim = None

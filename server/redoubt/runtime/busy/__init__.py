@@ -1,4 +1,4 @@
-"""Socket I/O while a long script or an atomic MIGRATE blocks the event loop.
+"""Socket I/O while a long script, a long transaction or an atomic MIGRATE blocks the event loop.
 
 Read `redoubt.runtime.busy.clients` first.
 """

@@ -90,7 +90,9 @@ class BusyService:
         self.runtime.perform_pending()
         self.runtime.flush_stream()
         self.flush_lane(LANE_REPLICA, caller)
-        if not state.replication.holds_replies():
+        is_held = state.replication.holds_replies()
+        self.runtime.hold_late_replies()
+        if not is_held:
             self.flush_lane(LANE_CLIENT, caller)
 
     def flush_lane(self, number: int, caller: Link) -> None:

@@ -1,9 +1,9 @@
-"""Answers the cluster bus and the health port from inside a running script.
+"""Answers the cluster bus and the health port from inside a script, a transaction or replicated commands.
 
-A node whose script outlasts the node timeout is healthy. Other nodes must not fail it, and the kubelet must
-not kill it. Every 100 ms, the heartbeat answers bus PINGs and HTTP requests. Other bus messages are postponed
-(`Bus.received_while_busy`). Redis serves its bus only after `busy-reply-threshold`, which exceeds a node
-timeout of three seconds.
+A node whose work outlasts the node timeout is healthy. Other nodes must not fail it, and the kubelet must
+not kill it. Every 100 ms (`redoubt.hooks.long_work`), the heartbeat answers bus PINGs and HTTP requests.
+Other bus messages are postponed (`Bus.received_while_busy`). Redis serves its bus only in a script and after
+`busy-reply-threshold`, which exceeds a node timeout of three seconds.
 
 A command that cannot be interrupted, such as KEYS, blocks the heartbeat as in Redis. The liveness probe
 tolerates two minutes.
@@ -15,9 +15,10 @@ import os
 import select
 from typing import TYPE_CHECKING, Final
 
+from redoubt.cluster.bus.config_file import ConfigFile
 from redoubt.cluster.bus.transport import POSTPONED_BYTES_MAX, Bus
 from redoubt.cluster.model.nodes import BusLink
-from redoubt.interfaces import LANE_BUS, Link
+from redoubt.interfaces import LANE_BUS, Effect, Link, SaveFile
 from redoubt.runtime.net.readiness import READABLE, WRITABLE
 from redoubt.runtime.net.stream import Stream
 
@@ -92,11 +93,17 @@ class Heartbeat:
             bus.received_while_busy(stream.link, data, now_ms)
 
     def flush(self) -> None:
-        """Perform pending effects, which must be durable first, and then write to the bus."""
-        lanes = self.runtime.node.state.dirty_lanes
+        """Write nodes.conf, on which a queued vote relies, and then write to the bus.
+
+        Other effects wait. A forked save, for example, would contain half of a transaction.
+        """
+        state = self.runtime.node.state
+        lanes = state.dirty_lanes
         if not lanes[LANE_BUS]:
             return
-        self.runtime.perform_pending()
+        promises = [one for one in state.effects if is_config_write(one)]
+        state.effects = [one for one in state.effects if not is_config_write(one)]
+        self.runtime.perform_each(promises)
         links, lanes[LANE_BUS] = lanes[LANE_BUS], []
         for link in links:
             link.is_dirty = False
@@ -109,11 +116,15 @@ class Heartbeat:
         self.runtime.loop.call_soon(self.catch_up)
 
     def catch_up(self) -> None:
-        """Process the bus messages that were postponed during the script."""
+        """Process the bus messages that were postponed during the work."""
         for stream in list(self.runtime.network.streams.values()):
             link = stream.link
             if isinstance(link, BusLink) and link.postponed:
                 link.owner.received(link, b"", self.runtime.begin_iteration())
+
+
+def is_config_write(effect: Effect) -> bool:
+    return isinstance(effect, SaveFile) and isinstance(effect.job, ConfigFile)
 
 
 def is_readable_bus_link(link: Link | None) -> bool:
