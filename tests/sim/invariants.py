@@ -135,7 +135,7 @@ def is_serving(cluster: Cluster) -> bool:
 
 def writable_slots(cluster: Cluster, now_ms: int) -> int:
     """Return the slots for which a process would accept a write now."""
-    if not is_serving(cluster) or not cluster.availability.is_ok or now_ms > cluster.fence.deadline_ms:
+    if not is_serving(cluster) or not cluster.availability.is_ok or now_ms > cluster.gate.deadline_ms:
         return 0
     if cluster.state.blocking.pauses:
         return 0

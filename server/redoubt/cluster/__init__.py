@@ -6,7 +6,7 @@ Start with `cluster.py`, which composes the parts. `message_handler.py` passes b
     commands    CLUSTER and REDOUBT command handlers
     migration   atomic slot migration
     managed     managed mode: the role after a restart, and switchovers
-    failover    slot claims, elections and write fencing
+    failover    slot claims, elections and the write gate
     bus         links, gossip, failure detection and membership
     sentinel    the Sentinel protocol
     model       nodes, the slot map and nodes.conf

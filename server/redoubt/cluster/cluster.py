@@ -1,7 +1,7 @@
 """Compose the parts of cluster mode and drive them with time.
 
     bus -> `message_handler.py` -> membership, failure detector, claims, election, voting, manual failover
-    tick()   -> gossip, failure detector, write fence, manual failover, election, managed role, migrations
+    tick()   -> gossip, failure detector, write gate, manual failover, election, managed role, migrations
     settle() -> cluster state, routing table, nodes.conf
 
 `settle` runs once after each event, so a decision reaches nodes.conf before any resulting message is sent.
@@ -25,8 +25,8 @@ from redoubt.cluster.failover.election import Election
 from redoubt.cluster.failover.manual_failover import ManualFailover
 from redoubt.cluster.failover.roles import Roles
 from redoubt.cluster.failover.voting import Voter
-from redoubt.cluster.failover.witness_lease import FOREVER_MS, WitnessLease
-from redoubt.cluster.failover.write_fence import PROBE_DIVISOR, STALL_DIVISOR, WriteFence
+from redoubt.cluster.failover.witness_lease import WitnessLease
+from redoubt.cluster.failover.write_gate import WriteGate
 from redoubt.cluster.health.sick_master import SickMaster
 from redoubt.cluster.managed.notifications import Notifications
 from redoubt.cluster.managed.role import ManagedRole
@@ -48,6 +48,7 @@ from redoubt.cluster.synchronous.member import Member
 from redoubt.cluster.synchronous.shard import SynchronousShard
 from redoubt.command_table.declare import WRITE, Row, flags_of
 from redoubt.command_table.gates import GATE_CLUSTER, GATE_LOADING
+from redoubt.config.safety_timers import FOREVER_MS, probe_ms, stall_ms
 from redoubt.interfaces import Link
 from redoubt.resp.replies import NO_REPLY, Reply
 from redoubt.state import wait_reasons
@@ -102,17 +103,17 @@ class Cluster(ClusterRouter):
         self.manual_failover = ManualFailover(
             state, self.topology, self.bus, self.gossip, self.claims, self.election
         )
-        self.fence = WriteFence(state, self.topology, self.gossip, self.lease, now_ms)
+        self.gate = WriteGate(state, self.topology, self.gossip, self.lease)
         member = Member(state, self.topology, self.file, self.settle)
-        self.synchronous = SynchronousShard(member, self.manual_failover, self.fence, self.failures)
+        self.synchronous = SynchronousShard(member, self.manual_failover, self.gate, self.failures)
         self.election.guard = self.synchronous.takeover
         state.replication.quorum = self.synchronous
-        self.availability = Availability(state, self.topology, self.bus, self.fence, now_ms)
+        self.availability = Availability(state, self.topology, self.bus, self.gate, now_ms)
         self.routing = Routing(state, self.topology, self.availability)
         self.redirect_port = RedirectPort(state, self.routing)
         self.is_cluster_mode = state.config.is_cluster_mode
         self.standalone_clients = StandaloneClients(
-            state, self.topology, self.manual_failover, self.fence, self.availability
+            state, self.topology, self.manual_failover, self.gate, self.availability
         )
         self.sentinel = SentinelPort(state, self.topology)
         self.usage = SlotUsage(state)
@@ -132,6 +133,7 @@ class Cluster(ClusterRouter):
         self.migrations = Migrations(self._migration_context(sweeper))
         self.health = SickMaster(self.manual_failover, self.migrations, self.notifications)
         self._routed = (-1, False, False)
+        self._ticked_ms = now_ms
         self._seen_changes = 0
         self._was_synced = False
 
@@ -144,7 +146,7 @@ class Cluster(ClusterRouter):
             self.gossip,
             self.claims,
             self.manual_failover,
-            self.fence,
+            self.gate,
             self.routing,
             self.role,
             sweeper,
@@ -173,8 +175,8 @@ class Cluster(ClusterRouter):
         self.usage.start()
         self.role.boot(now_ms)
         self.migrations.boot(now_ms)
-        if self.role.is_assigned and self.fence.needs_quorum():
-            self.fence.engage(now_ms)
+        if self.role.is_assigned and self.gate.needs_quorum():
+            self.gate.close(now_ms)
         if self.role.may_listen():
             self.bus.listen()
         self.roles.align_replication()
@@ -189,25 +191,25 @@ class Cluster(ClusterRouter):
         self.sentinel.serve(ctx)
 
     def refusal(self, ctx: Session, row: Row, argv: list[bytes]) -> Reply:
-        """Route a command. Postpone a write that arrives after the write fence's deadline.
+        """Route a command. Postpone a write that arrives after the write gate's deadline.
 
         Each write checks the deadline, because the tick is late exactly when it matters: after a process
         stall.
         """
         if not self.is_cluster_mode:
-            if self.standalone_clients.is_steady and self.state.now_ms <= self.fence.deadline_ms:
+            if self.standalone_clients.is_steady and self.state.now_ms <= self.gate.deadline_ms:
                 return None
             return self.standalone_clients.refusal(ctx, flags_of(ctx, row, argv), argv)
         if ctx.is_redirected:
             refusal: Reply = self.redirect_port.refusal(ctx, row, argv)
         else:
             refusal = self.routing.refusal(ctx, row, argv)
-        if refusal is not None or self.state.now_ms <= self.fence.deadline_ms:
+        if refusal is not None or self.state.now_ms <= self.gate.deadline_ms:
             return refusal
         return self._refusal_of_late_command(ctx, flags_of(ctx, row, argv), argv)
 
     def _refusal_of_late_command(self, ctx: Session, flags: int, argv: list[bytes]) -> Reply:
-        if not self.fence.stops(ctx, flags):
+        if not self.gate.stops(ctx, flags):
             return None
         if not self.availability.is_ok:
             # Routing has refused all commands with keys. Redis lets an administrator flush a failed cluster.
@@ -227,7 +229,7 @@ class Cluster(ClusterRouter):
     def refusal_of_transaction(
         self, ctx: Session, row: Row, argv: list[bytes], transaction: Transaction
     ) -> Reply:
-        """Route a transaction as a whole, with the same write fencing as `refusal`."""
+        """Route a transaction as a whole, with the same check of the write gate as `refusal`."""
         if not self.is_cluster_mode:
             return self.standalone_clients.refusal(ctx, transaction.flags, argv)
         refusal = self.routing.refusal_of_transaction(ctx, row, argv, transaction)
@@ -243,11 +245,11 @@ class Cluster(ClusterRouter):
         return self.manual_failover.successor is not None
 
     def is_confirmed_master(self) -> bool:
-        is_confirmed = self.fence.is_confirmed(self.state.now_ms)
+        is_confirmed = self.gate.is_confirmed(self.state.now_ms)
         return is_confirmed and self.role.is_assigned and self.topology.myself.is_master
 
     def hold_late_replies(self, now_ms: int) -> None:
-        self.fence.check_replies(now_ms)
+        self.gate.check_replies(now_ms)
 
     def is_changing_owner(self, key: bytes) -> bool:
         return key_slot(key) in self.routing.held
@@ -296,9 +298,9 @@ class Cluster(ClusterRouter):
 
     def tick(self, now_ms: int) -> None:
         """Run the periodic work, every 100 ms or sooner if `next_tick_ms` requests that."""
-        if self.fence.has_stalled(now_ms):
+        if now_ms - self._ticked_ms > stall_ms(self.state.config.cluster_node_timeout):
             self._restart_ping_timers(now_ms)
-        self.fence.ticked(now_ms)
+        self._ticked_ms = now_ms
         self.membership.expire_handshakes(now_ms)
         self.bus.expire_unidentified(now_ms)
         self.bus.limit_buffers()
@@ -307,7 +309,7 @@ class Cluster(ClusterRouter):
         self.lease.tick(self.role.may_listen() and not self.is_terminating, now_ms)
         self.notifications.tick(self.roles.changes, self.manual_failover.has_symptom, now_ms)
         if self.role.is_assigned:
-            self.fence.tick(now_ms)
+            self.gate.tick(now_ms)
         self._update_failover_blocker()
         if self.role.is_managed and self.role.is_assigned:
             self.health.tick(now_ms)
@@ -330,9 +332,9 @@ class Cluster(ClusterRouter):
         ):
             return 0
         timeout_ms = self.state.config.cluster_node_timeout
-        probe_ms = timeout_ms // PROBE_DIVISOR if self.fence.needs_quorum() else timeout_ms // 2
-        # A sleep must be far shorter than what the write fence takes for a stall.
-        return min(self.gossip.next_ping_ms(probe_ms, now_ms), now_ms + timeout_ms // STALL_DIVISOR // 4)
+        quiet_ms = probe_ms(timeout_ms) if self.gate.needs_quorum() else timeout_ms // 2
+        # A sleep must be far shorter than what the write gate takes for a stall.
+        return min(self.gossip.next_ping_ms(quiet_ms, now_ms), now_ms + stall_ms(timeout_ms) // 4)
 
     def next_tick_ms(self) -> int:
         due_ms = sooner(self.migrations.next_tick_ms(self.state.now_ms), self.election.next_tick_ms())
@@ -342,7 +344,7 @@ class Cluster(ClusterRouter):
     def _node_timeout_changed(self) -> str:
         """Apply a shorter timeout from the next write on."""
         if self.role.is_assigned:
-            self.fence.tick(self.state.now_ms)
+            self.gate.tick(self.state.now_ms)
         return ""
 
     def _restart_ping_timers(self, now_ms: int) -> None:
@@ -394,18 +396,18 @@ class Cluster(ClusterRouter):
             self.migrations.role_changed(now_ms)
             self.voter.role_changed(now_ms)
             if self.topology.myself.is_replica:
-                self.fence.lift(FOREVER_MS)
+                self.gate.open(FOREVER_MS)
             # Announce immediately. A voter that does not know this replica's master cannot elect the replica.
             self.gossip.announce(now_ms)
         if self.role.is_assigned:
-            self.fence.arm(now_ms)
+            self.gate.arm(now_ms)
         if self.synchronous.is_used():
             self.synchronous.settle(now_ms)
         if self.state.sites.is_active:
             self.state.sites.settle()
         self.availability.update(now_ms)
         if not self.availability.is_ok:
-            self.fence.release_writes()
+            self.gate.release_writes()
         self._refresh_routing()
         if self.state.config.sentinel_port:
             self.sentinel.publish_changes()

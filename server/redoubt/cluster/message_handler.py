@@ -62,7 +62,7 @@ class MessageHandler(BusHandler):
         assert node is not None
         node.heard_ms = now_ms  # A voter must not vote against a master that it has just confirmed.
         cluster.lease.note_return(node, now_ms)
-        cluster.fence.arm(now_ms)
+        cluster.gate.arm(now_ms)
         cluster.gossip.pong(link, node, None, now_ms, self._verdict(node, message, now_ms))
 
     def settle(self, now_ms: int) -> None:
@@ -182,7 +182,7 @@ class MessageHandler(BusHandler):
             cluster.manual_failover.master_answered(message, sent_ms, now_ms)
         self._apply_heartbeat(node, message, now_ms)
         cluster.failures.answered(node, now_ms)
-        cluster.fence.answered(now_ms)
+        cluster.gate.answered(now_ms)
         cluster.role.heard(node, message, now_ms)
         cluster.election.tick_if_comparing(now_ms)
 

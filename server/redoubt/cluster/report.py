@@ -106,7 +106,7 @@ def samples(state: ServerState) -> list[Sample]:
         Sample(_ENABLED, 1),
         Sample(_STATE, int(cluster.availability.is_ok)),
         Sample(_SLOTS, cluster.topology.myself.slot_count if cluster.role.is_assigned else 0),
-        Sample(_DOUBTS, cluster.fence.times_engaged),
+        Sample(_DOUBTS, cluster.gate.times_closed),
         Sample(_ELECTIONS, cluster.election.elections_held),
     ]
     for name, value in replies.info_pairs(cluster):

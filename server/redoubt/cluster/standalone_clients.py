@@ -16,8 +16,8 @@ costs the client one attempt, of three or more by default. For later connections
 replica and answers writes with READONLY. If the name switches early, the candidate postpones writes until its
 promotion.
 
-A master serves only while it owns all slots. With voters or witnesses, writes wait while the write fence is
-engaged. Once the majority counts as lost, the writing client is disconnected and may find the successor.
+A master serves only while it owns all slots. With voters or witnesses, writes wait while the write gate is
+closed. Once the majority counts as lost, the writing client is disconnected and may find the successor.
 
 A client that has used a CLUSTER or REDOUBT command can find the master by itself and stays connected,
 unless `cluster-hidden` applies to that client.
@@ -31,7 +31,7 @@ from redoubt.clients import holds, pauses
 from redoubt.clients.cluster_visibility import can_find_master
 from redoubt.cluster.failover.availability import Availability
 from redoubt.cluster.failover.manual_failover import ManualFailover
-from redoubt.cluster.failover.write_fence import WriteFence
+from redoubt.cluster.failover.write_gate import WriteGate
 from redoubt.cluster.model.topology import Topology
 from redoubt.cluster.slots import ALL_SLOTS
 from redoubt.command_table.declare import CONNECTION, MAY_REPLICATE, WRITE
@@ -72,13 +72,13 @@ class StandaloneClients:
         state: ServerState,
         topology: Topology,
         manual_failover: ManualFailover,
-        fence: WriteFence,
+        gate: WriteGate,
         availability: Availability,
     ) -> None:
         self.state = state
         self.topology = topology
         self.manual_failover = manual_failover
-        self.fence = fence
+        self.gate = gate
         self.availability = availability
         # This replica is about to be promoted and postpones writes.
         self.is_candidate = False
@@ -86,7 +86,7 @@ class StandaloneClients:
         self.was_master = False
         # When this node was demoted, or 0 if it is the master or no client from that time is left.
         self.succeeded_ms = 0
-        # Only the write fence's deadline can hold a command back.
+        # Only the write gate's deadline can hold a command back.
         self.is_steady = False
         # The clients that were still in their handshake at the demotion.
         self._connecting: list[Session] = []
@@ -108,7 +108,7 @@ class StandaloneClients:
         if was_candidate and not self.is_candidate:
             pauses.retry_postponed(self.state)
         self.is_steady = not (self.is_candidate or self.succeeded_ms or self._lacks_slots())
-        is_asked = not self.is_steady or self.fence.is_needed()
+        is_asked = not self.is_steady or self.gate.is_needed()
         if bool(self.state.gates & GATE_CLUSTER) != is_asked:
             self.state.set_gate(GATE_CLUSTER, is_asked)
 
@@ -138,7 +138,7 @@ class StandaloneClients:
             self.manual_failover.notice.give_back(self.state.now_ms)
             holds.postpone(ctx, argv, wait_reasons.FAILOVER)
             return NO_REPLY
-        if self.fence.stops(ctx, flags):
+        if self.gate.stops(ctx, flags):
             if not self.availability.is_ok:
                 return self._close_soon(ctx)
             holds.postpone(ctx, argv, wait_reasons.FAILOVER)

@@ -210,8 +210,8 @@ class ReplicationHook:
         """Return the offset at which the last write ends. Pings, expiries and evictions do not count."""
         return 0
 
-    def replies_dropped(self, answered_offset: int) -> None:
-        """Note that no client gets a reply to the writes after an offset, so losing them is no data loss."""
+    def note_unanswered(self, answered_offset: int) -> None:
+        """Note that no client has a reply to the writes after an offset, so losing them is no data loss."""
 
     def discard_diverged(self, name: str) -> bool:
         """Delete a diverged file. Return whether the file exists."""

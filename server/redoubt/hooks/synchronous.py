@@ -10,10 +10,6 @@ from typing import Final
 
 from redoubt.resp.replies import Reply
 
-# A master serves reads for this long after sending an offset that its replicas then confirmed.
-LEASE_MS: Final = 50
-# A new master waits out its predecessor's lease, even if its clock runs half as fast again.
-LEASE_WAIT_MS: Final = 75
 # The offset of a server that confirms nothing.
 NO_OFFSET: Final = -1
 

@@ -175,9 +175,8 @@ class Replication(ReplicationHook):
     def last_write_offset(self) -> int:
         return self.stream.written_offset
 
-    def replies_dropped(self, answered_offset: int) -> None:
-        if answered_offset < self.stream.written_offset:
-            self.stream.unanswered = (answered_offset, self.stream.written_offset)
+    def note_unanswered(self, answered_offset: int) -> None:
+        self.stream.unanswered = (answered_offset, self.stream.written_offset)
 
     def _pass_on(self) -> None:
         """Pass the pending writes to the backlog, the replicas and the AOF."""

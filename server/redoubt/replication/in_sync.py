@@ -7,14 +7,8 @@ if it has recently acknowledged either the whole stream or more of the stream th
 
 from __future__ import annotations
 
-from typing import Final
-
+from redoubt.config.safety_timers import BEHIND_MS_MAX, NODE_TIMEOUT_MS, stall_ms
 from redoubt.replication.peer import Peer
-
-# Replicas acknowledge every second. The rest allows for a slow command or a throttled CPU.
-EVIDENCE_MS: Final = 5_000
-# A longer gap between ticks is a stall of this process, during which acknowledgements stay unread.
-TICK_GAP_MS_MAX: Final = 1_000
 
 
 class InSync:
@@ -25,7 +19,8 @@ class InSync:
         self._ticked_ms = now_ms
 
     def tick(self, now_ms: int) -> None:
-        elapsed_ms = min(now_ms - self._ticked_ms, TICK_GAP_MS_MAX)
+        # During a stall of this process, acknowledgements stay unread.
+        elapsed_ms = min(now_ms - self._ticked_ms, stall_ms(NODE_TIMEOUT_MS))
         self._ticked_ms = now_ms
         for peer in self.peers:
             peer.unconfirmed_ms = peer.unconfirmed_ms + elapsed_ms if peer.is_counted() else 0
@@ -36,4 +31,4 @@ class InSync:
             peer.unconfirmed_ms = 0
 
     def replicas(self) -> list[Peer]:
-        return [peer for peer in self.peers if peer.is_counted() and peer.unconfirmed_ms <= EVIDENCE_MS]
+        return [peer for peer in self.peers if peer.is_counted() and peer.unconfirmed_ms <= BEHIND_MS_MAX]

@@ -269,7 +269,7 @@ class Runtime(Reactor):
         return is_held
 
     def hold_late_replies(self) -> None:
-        """Pass the replies through the cluster's write fence. A long iteration needs the current time."""
+        """Pass the replies through the cluster's write gate. A long iteration needs the current time."""
         cluster = self.node.state.cluster
         if cluster is not None:
             is_long = _clock_us() - self.iteration_began_ns // 1000 >= 1000

@@ -54,7 +54,7 @@ def test_gossip_saves_pings_but_a_majority_is_still_pinged() -> None:
     made = settled()
     few = pinged(made, TIMEOUT_MS // 3, is_told=True)
     assert len(IDS) // 2 <= len(few) <= len(IDS) * 2 // 3
-    assert made.cluster.fence.times_engaged <= 1, "at the start"
+    assert made.cluster.gate.times_closed <= 1, "at the start"
     assert len(pinged(made, TIMEOUT_MS * 2 // 3, is_told=False)) == len(IDS) - 1
 
 

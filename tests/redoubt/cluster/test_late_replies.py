@@ -18,7 +18,7 @@ MASTER, REPLICA = 0, 3
 NODE_TIMEOUT_MS = 3000
 KEY = b"bar"  # The first master has its slot.
 MARK = "the script is running"
-# The log shows that the command has passed the write fence. ARGV[1] is the CPU time that follows.
+# The log shows that the command has passed the write gate. ARGV[1] is the CPU time that follows.
 SCRIPT = f"""
 local stop = os.clock() + ARGV[1]
 redis.log(redis.LOG_WARNING, '{MARK}')

@@ -463,11 +463,11 @@ def test_slots_are_not_taken_back_while_a_successor_may_have_been_elected() -> N
     epoch = cluster.topology.myself.config_epoch
     move.stage.end(move.target)
     asked = ask_outcome(move)
-    cluster.fence.engage(move.stage.now_ms)
+    cluster.gate.close(move.stage.now_ms)
     asked.say(b"*1\r\n$7\r\nunknown\r\n")
     assert cluster.topology.myself.config_epoch == epoch
     move.stage.talk(300)
-    assert not cluster.fence.is_engaged
+    assert not cluster.gate.is_closed
     assert cluster.topology.myself.config_epoch > epoch
 
 

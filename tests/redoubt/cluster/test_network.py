@@ -316,6 +316,6 @@ def test_after_any_faults_all_views_agree_again(seed: int) -> None:
         if len(net.maps()) != 1:
             return False
         views = [net.cluster(address) for address in net.running()]
-        return all(view.availability.is_ok and not view.fence.is_engaged for view in views)
+        return all(view.availability.is_ok and not view.gate.is_closed for view in views)
 
     net.until(agrees, 30_000)

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from redoubt.cluster.failover.witness_lease import LEASE_MS, REVOKED_MS
 from redoubt.cluster.model import nodes_conf
 from redoubt.cluster.wire import messages
+from redoubt.config.safety_timers import REVOKED_MS, WITNESS_LEASE_MS
 from tests.redoubt.cluster.peers import Stage
 
 ME, PEER = "a" * 40, "0" + "b" * 39
@@ -28,13 +28,13 @@ def armed() -> Stage:
     return stage
 
 
-@pytest.mark.parametrize(("silence_ms", "keeps_writing"), [(0, True), (LEASE_MS + 100, False)])
+@pytest.mark.parametrize(("silence_ms", "keeps_writing"), [(0, True), (WITNESS_LEASE_MS + 100, False)])
 def test_only_an_exit_within_the_lease_releases_the_master(silence_ms: int, keeps_writing: bool) -> None:
     stage = armed()
     stage.peers[PEER].answers = False
     stage.talk(silence_ms)
     stage.peers[PEER].die()
-    stage.talk(2 * LEASE_MS)
+    stage.talk(2 * WITNESS_LEASE_MS)
     assert stage.cluster.is_confirmed_master() == keeps_writing
 
 
@@ -42,7 +42,7 @@ def test_a_firewall_that_only_rejects_new_connections_proves_no_exit() -> None:
     stage = armed()
     stage.talk(3_000)
     stage.peers[PEER].answers = stage.peers[PEER].listens = False
-    stage.talk(LEASE_MS + 100)
+    stage.talk(WITNESS_LEASE_MS + 100)
     assert stage.cluster.topology.nodes[PEER].is_refusing
     assert not stage.cluster.is_confirmed_master()
 

@@ -345,7 +345,7 @@ def witnesses(ctx: Session, argv: list[bytes]) -> Reply:
             cluster.manual_failover.cancel()  # A forced election belongs to the previous version.
         cluster.lease.configure(wanted)
         if cluster.role.is_assigned:
-            cluster.fence.tick(now_ms)
+            cluster.gate.tick(now_ms)
     cluster.settle(now_ms)
     return answer
 

@@ -1,1 +1,1 @@
-"""Slot ownership and its changes: claims, elections and write fencing. Start with `election.py`."""
+"""Slot ownership and its changes: claims, elections and the write gate. Start with `election.py`."""

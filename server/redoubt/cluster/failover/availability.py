@@ -4,7 +4,7 @@ The state is fail if a majority of the voters is unreachable. With `cluster-requ
 is also fail if a slot has no owner or a failed owner.
 
 After a start or a time in the minority, a master becomes ok only once a majority has answered
-(`write_fence.py`). If some voters run real Redis, the master also waits as long as Redis does, because their
+(`write_gate.py`). If some voters run real Redis, the master also waits as long as Redis does, because their
 PONGs do not reveal a takeover.
 
 Source: `clusterUpdateState`, and "Availability" in the Redis Cluster specification.
@@ -16,7 +16,7 @@ import logging
 from typing import Final
 
 from redoubt.cluster.bus.transport import Bus
-from redoubt.cluster.failover.write_fence import WriteFence
+from redoubt.cluster.failover.write_gate import WriteGate
 from redoubt.cluster.model.nodes import FAILED, PFAIL
 from redoubt.cluster.model.topology import Topology
 from redoubt.cluster.slots import ALL_SLOTS, count
@@ -34,12 +34,12 @@ class Availability:
     """The cluster state as this node sees it."""
 
     def __init__(
-        self, state: ServerState, topology: Topology, bus: Bus, fence: WriteFence, now_ms: int
+        self, state: ServerState, topology: Topology, bus: Bus, gate: WriteGate, now_ms: int
     ) -> None:
         self.state = state
         self.topology = topology
         self.bus = bus
-        self.fence = fence
+        self.gate = gate
         self.is_ok = False
         self._started_ms = now_ms
         self._minority_ms = 0  # when this node was last in the minority
@@ -50,7 +50,7 @@ class Availability:
         if self.topology.reachable_voter_count() < self.topology.quorum():
             is_ok = False
             self._minority_ms = now_ms
-            self.fence.engage_if_minority(now_ms)
+            self.gate.lost_majority(now_ms)
         if is_ok and not self.is_ok and self.topology.myself.owns_slots and self._must_wait(now_ms):
             is_ok = False
         if is_ok != self.is_ok:
@@ -60,7 +60,7 @@ class Availability:
 
     def _must_wait(self, now_ms: int) -> bool:
         """Return whether this master must still wait to learn whether it was replaced."""
-        if self.fence.is_engaged:
+        if self.gate.is_closed:
             return True
         myself = self.topology.myself
         if all(voter.is_redoubt for voter in self.topology.voters() if voter is not myself):

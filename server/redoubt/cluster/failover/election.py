@@ -38,6 +38,7 @@ from redoubt.cluster.model.nodes import NOFAILOVER, ClusterNode
 from redoubt.cluster.model.topology import Topology
 from redoubt.cluster.wire import messages
 from redoubt.cluster.wire.messages import Message
+from redoubt.config.safety_timers import ELECTION_MS, REPEAT_MS
 from redoubt.state.server import ServerState
 
 IDLE: Final = 0
@@ -46,12 +47,8 @@ WAITING: Final = 2  # siblings with newer data go first
 ASKING: Final = 3  # votes were requested
 PROVING: Final = 4  # a synchronous shard has yet to show that this node has every acknowledged write
 
-COMPARE_MS_MAX: Final = 100
-# The poll interval while comparing. No bus message signals the end of the replication stream.
+# The poll interval while a candidate applies its master's last writes. No bus message signals their end.
 POLL_MS: Final = 10
-RANK_STEP_MS: Final = 500
-REPEAT_MS: Final = 100
-RETRY_MS: Final = 500
 # The retry delay of a candidate that shares its epoch with other shards' candidates: one step, plus one step
 # per rival with a smaller ID.
 RIVAL_STEP_MS: Final = 40
@@ -115,7 +112,7 @@ class Election:
         if self.phase == COMPARING and self._is_compared(now_ms):
             self.rank = 0 if self.is_forced else self._rank()
             self._enter(WAITING, now_ms)
-        if self.phase == WAITING and now_ms - self._since_ms >= self.rank * RANK_STEP_MS:
+        if self.phase == WAITING and now_ms - self._since_ms >= self.rank * ELECTION_MS:
             self._enter(PROVING, now_ms)
         if self.phase == PROVING and not self.guard.objection(True):
             self._begin(now_ms)
@@ -135,9 +132,9 @@ class Election:
     def next_tick_ms(self) -> int:
         """Return when the next early tick is due, or 0."""
         if self.phase == COMPARING:
-            return min(self._polled_ms + POLL_MS, self._since_ms + COMPARE_MS_MAX)
+            return min(self._polled_ms + POLL_MS, self._since_ms + REPEAT_MS)
         if self.phase == WAITING:
-            return self._since_ms + self.rank * RANK_STEP_MS
+            return self._since_ms + self.rank * ELECTION_MS
         if self.phase == ASKING:
             return min(self._asked_ms + REPEAT_MS, self._since_ms + self._retry_ms())
         return 0
@@ -226,7 +223,7 @@ class Election:
             self.gossip.ping(sibling, now_ms)
 
     def _is_compared(self, now_ms: int) -> bool:
-        if now_ms - self._since_ms >= COMPARE_MS_MAX:
+        if now_ms - self._since_ms >= REPEAT_MS:
             return True
         if self.state.replication.link_is_up and self._has_died():
             return False
@@ -319,9 +316,9 @@ class Election:
         ]
         if len(willing) >= self.topology.quorum():
             if not self.rivals:
-                return RETRY_MS
+                return ELECTION_MS
             before = [rival for rival in self.rivals if rival < self.topology.myself.node_id]
-            return min(RIVAL_STEP_MS * (1 + len(before)), RETRY_MS)
+            return min(RIVAL_STEP_MS * (1 + len(before)), ELECTION_MS)
         return max(self.state.config.cluster_node_timeout * REDIS_RETRY_TIMEOUTS, REDIS_RETRY_MS_MIN)
 
     # Promotion.

@@ -1,4 +1,4 @@
-"""The clients whose replies wait at the write fence, which decides their fate (`write_fence.py`).
+"""The clients whose replies wait at the write gate, which decides their fate (`write_gate.py`).
 
 Such a client leaves the dirty lane with its output, and runs no further command. All other clients are
 answered as usual. That includes the operator, which may be the only party that can end the wait.

@@ -22,21 +22,18 @@ from redoubt.clients import pauses
 from redoubt.cluster.bus.gossip import Gossip
 from redoubt.cluster.bus.transport import Bus
 from redoubt.cluster.failover.claims import SlotClaims
-from redoubt.cluster.failover.election import ASKING, Election
+from redoubt.cluster.failover.election import ASKING, POLL_MS, Election
 from redoubt.cluster.failover.notice import Notice
 from redoubt.cluster.failover.predecessor import Predecessor
 from redoubt.cluster.model.nodes import ClusterNode
 from redoubt.cluster.model.topology import Topology
 from redoubt.cluster.wire import messages
 from redoubt.cluster.wire.messages import Message
+from redoubt.config.safety_timers import SWITCHOVER_MS
 from redoubt.state.server import ServerState
 
 # As in Redis: the master pauses for at most twice the failover timeout.
 PAUSE_FACTOR: Final = 2
-# An ordered replica must take over within this time, while the master's writes are still paused.
-ORDER_TIMEOUT_MS: Final = 2_000
-# The poll interval while the replica catches up.
-POLL_MS: Final = 10
 PAUSE_REASON: Final = "cluster failover"
 log = logging.getLogger("redoubt")
 
@@ -135,7 +132,7 @@ class ManualFailover:
             self._take_offset(message, now_ms)
         elif is_order and not self.is_in_progress:
             self._start(now_ms)
-            self.deadline_ms = now_ms + ORDER_TIMEOUT_MS
+            self.deadline_ms = now_ms + SWITCHOVER_MS
             self.ordered_ms = now_ms
             self.gossip.ping(master, now_ms)
         elif self.is_in_progress and self.final_offset < 0 and not self.ordered_ms:
@@ -209,7 +206,7 @@ class ManualFailover:
     def _may_have_been_replaced(self, now_ms: int) -> bool:
         """Return whether this master has voted for its successor, and must still wait for the result.
 
-        The vote completes a majority that the other voters know nothing of, so the write fence cannot help.
+        The vote completes a majority that the other voters know nothing of, so the write gate cannot help.
         """
         myself, successor = self.topology.myself, self.successor
         if successor is None or successor.is_gone or myself.voted_epoch <= myself.config_epoch:

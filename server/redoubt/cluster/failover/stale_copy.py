@@ -17,19 +17,12 @@ from typing import Final
 
 from redoubt.cluster.model.nodes import ClusterNode
 from redoubt.cluster.wire.messages import Message
+from redoubt.config.safety_timers import BEHIND_MS_MAX, IN_TRANSIT_MS, OPERATOR_MS, RETURN_MS
 from redoubt.state.server import ServerState
 
-# A replica that is further behind is stale. Equal to EVIDENCE_MS in `redoubt.replication.in_sync`.
-BEHIND_MS_MAX: Final = 5_000
 # The kept offsets span more than BEHIND_MS_MAX.
 SAMPLE_MS: Final = 500
 SAMPLES_MAX: Final = 16
-# The time for a machine to reboot. Equal to RETURN_S in the operator's `newer_copy.py`.
-RETURN_MS: Final = 300_000
-# The time for an operator to promote a master that has loaded newer files.
-OPERATOR_MS: Final = 60_000
-# The stream should have delivered an announced offset within this time.
-DELIVERY_MS_MAX: Final = 2_000
 PING_BYTES: Final = 14
 
 
@@ -56,7 +49,7 @@ def revive_link(state: ServerState, master: ClusterNode) -> None:
     if master.returned_ms:
         return
     for at_ms, offset in master.served_offsets:
-        if offset > state.replication.offset and state.now_ms - at_ms >= DELIVERY_MS_MAX:
+        if offset > state.replication.offset and state.now_ms - at_ms >= IN_TRANSIT_MS:
             state.replication.reconnect_if_silent(state.now_ms - BEHIND_MS_MAX)
             return
 

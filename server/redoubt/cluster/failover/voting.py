@@ -13,7 +13,7 @@ and a different candidate after 500 ms. Two more rules shorten an election:
   which count packets rather than voters, because they ask only once.
 
 A vote and a confirmation exclude each other. A stalled master asks the voters whether it still owns its slots
-(`write_fence.py`). A voter that voted for a replica denies that (`is_being_replaced`). A voter that confirms
+(`write_gate.py`). A voter that voted for a replica denies that (`is_being_replaced`). A voter that confirms
 does not vote against the master while the master stays reachable. The master therefore never accepts a write
 that its successor lacks.
 
@@ -36,19 +36,16 @@ from redoubt.cluster.bus.config_file import ConfigFile
 from redoubt.cluster.bus.transport import Bus
 from redoubt.cluster.failover.claims import held_since
 from redoubt.cluster.failover.stale_copy import voter_objection
-from redoubt.cluster.failover.write_fence import SILENCE_SHARE
 from redoubt.cluster.model.nodes import NOFAILOVER, ClusterNode
 from redoubt.cluster.model.topology import Topology
 from redoubt.cluster.wire import messages
 from redoubt.cluster.wire.messages import Message
+from redoubt.config.safety_timers import ELECTION_MS, majority_lease_ms
 from redoubt.state.server import ServerState
 
-# As in Redis: two node timeouts between votes for replicas of the same master.
+# As in Redis: two node timeouts between votes for replicas of the same master. A request waits as long for
+# its master's FAIL. Between Redoubt nodes, the pause lasts one election, so that no two rivals win in turn.
 VOTE_PAUSE_TIMEOUTS: Final = 2
-# The pause between Redoubt nodes. It lasts one election, so that two candidates cannot win in succession.
-RIVAL_PAUSE_MS: Final = 500
-# A request waits this many node timeouts for its master's FAIL.
-PENDING_TIMEOUTS: Final = 2
 log = logging.getLogger("redoubt")
 
 
@@ -133,7 +130,7 @@ class Voter:
         if pending is None:
             return
         candidate = self.topology.find(pending.candidate_id)
-        timeout_ms = self.state.config.cluster_node_timeout * PENDING_TIMEOUTS
+        timeout_ms = self.state.config.cluster_node_timeout * VOTE_PAUSE_TIMEOUTS
         if candidate is not None and now_ms - pending.since_ms <= timeout_ms:
             self.requested(candidate, pending.message, now_ms)
 
@@ -157,7 +154,7 @@ class Voter:
 
     def _is_reachable(self, master: ClusterNode, now_ms: int) -> bool:
         """Return whether a master was heard recently enough to rely on this node's confirmation."""
-        lease_ms = self.state.config.cluster_node_timeout * SILENCE_SHARE[0] // SILENCE_SHARE[1]
+        lease_ms = majority_lease_ms(self.state.config.cluster_node_timeout)
         return not master.is_gone and now_ms - master.heard_ms < lease_ms
 
     def _objection(self, candidate: ClusterNode, master: ClusterNode, message: Message, now_ms: int) -> str:
@@ -180,7 +177,7 @@ class Voter:
         is_forced = message.mflags & messages.FORCE_ACK
         if not is_forced and self._has_newer_data(master, message):
             return "this node has newer data than the candidate"
-        is_new = self.master_since_ms > 0 and now_ms - self.master_since_ms < RIVAL_PAUSE_MS
+        is_new = self.master_since_ms > 0 and now_ms - self.master_since_ms < ELECTION_MS
         if is_new and not is_forced and not topology.voter_ids:
             return "this shard's previous master may already have voted"
         for node in topology.nodes.values():
@@ -216,7 +213,7 @@ class Voter:
     def _pause_ms(self, candidate: ClusterNode, master: ClusterNode, message: Message) -> int:
         if not message.is_redoubt:
             return self.state.config.cluster_node_timeout * VOTE_PAUSE_TIMEOUTS
-        return 0 if master.voted_for == candidate.node_id else RIVAL_PAUSE_MS
+        return 0 if master.voted_for == candidate.node_id else ELECTION_MS
 
     def _vote(self, candidate: ClusterNode, master: ClusterNode, now_ms: int) -> None:
         self.topology.last_vote_epoch = self.topology.current_epoch

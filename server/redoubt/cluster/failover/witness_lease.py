@@ -1,7 +1,7 @@
 """The lease that lets the operator replace an unreachable master without a majority.
 
 A node's witnesses are the members in other failure domains. A PONG without MARK_STALE_CLAIM from any witness
-renews the lease. A master needs the lease to accept writes (`write_fence.py`), and a replica needs a recent
+renews the lease. A master needs the lease to accept writes (`write_gate.py`), and a replica needs a recent
 renewal to stand for election. A node without running witnesses needs no lease.
 
 As a witness, this node confirms nothing to an excluded node, and reports when that node's lease has ended.
@@ -11,27 +11,21 @@ docs/decisions/0055-kubernetes-breaks-ties.md gives the rules and their reasons.
 
 from __future__ import annotations
 
-from typing import Final
-
 from redoubt.cluster.bus.config_file import ConfigFile
 from redoubt.cluster.bus.gossip import Gossip
 from redoubt.cluster.model.nodes import FAILED, ClusterNode
 from redoubt.cluster.model.topology import Topology
 from redoubt.cluster.model.witnesses import Witnesses
 from redoubt.cluster.wire.messages import Message
-
-FOREVER_MS: Final = 1 << 60  # Each command compares with this. From 1 << 62, compiled code needs an object.
-# These two are not directives, because both sides must agree on them, also across versions. The lease is long
-# enough for the operator to release a master from lost witnesses. The difference allows for clock drift.
-LEASE_MS: Final = 4_500
-REVOKED_MS: Final = 5_000
-RENEW_MS: Final = 1_000
-# Shorter than the node timeout, so no election that a partition causes can use an earlier renewal.
-CANDIDACY_MS: Final = 2_000
-# The interval of PINGs while no witness confirms.
-RETRY_MS: Final = 200
-# A refusal from before this node opened its bus port has reached its peer by then.
-REFUSAL_MS_MAX: Final = 200
+from redoubt.config.safety_timers import (
+    CANDIDACY_MS,
+    FOREVER_MS,
+    REFUSAL_MS_MAX,
+    RENEW_MS,
+    REPEAT_MS,
+    REVOKED_MS,
+    WITNESS_LEASE_MS,
+)
 
 
 class WitnessLease:
@@ -61,7 +55,7 @@ class WitnessLease:
 
     def end_ms(self) -> int:
         """Return when the lease ends."""
-        return min(self._renewed_ms(), FOREVER_MS - LEASE_MS) + LEASE_MS
+        return min(self._renewed_ms(), FOREVER_MS - WITNESS_LEASE_MS) + WITNESS_LEASE_MS
 
     def permits_candidacy(self, now_ms: int) -> bool:
         """Return whether this replica is on a side that the operator cannot have given up."""
@@ -74,13 +68,13 @@ class WitnessLease:
         if not witnesses:
             return FOREVER_MS
         renewed_ms = max(self._needed_ms, *[node.answered_ms for node in witnesses])
-        return renewed_ms or -LEASE_MS
+        return renewed_ms or -WITNESS_LEASE_MS
 
     def tick(self, is_present: bool, now_ms: int) -> None:
         """Renew the lease if gossip has not. `is_present` is False while this node starts or shuts down."""
         if not is_present:
             self._absent_ms = now_ms
-        if not self.topology.witnesses.node_ids or now_ms - self._asked_ms < RETRY_MS:
+        if not self.topology.witnesses.node_ids or now_ms - self._asked_ms < REPEAT_MS:
             return
         is_due = now_ms - self._renewed_ms() > RENEW_MS
         for node in self.topology.running_witnesses():

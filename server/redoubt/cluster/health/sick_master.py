@@ -15,13 +15,14 @@ import logging
 from typing import Final
 
 from redoubt.clients import pauses
-from redoubt.cluster.failover.manual_failover import ORDER_TIMEOUT_MS, ManualFailover
+from redoubt.cluster.failover.manual_failover import ManualFailover
 from redoubt.cluster.health.disk import DiskWatch
 from redoubt.cluster.health.packet_loss import CLIENT, IDLE_MS_MAX, MEMBER, OPERATOR, LossWatch, Tally
 from redoubt.cluster.health.windows import REPEATED_MIN, WINDOW_MS
 from redoubt.cluster.managed.notifications import Notifications
 from redoubt.cluster.migration.manager import Migrations
 from redoubt.cluster.model.nodes import NOFAILOVER, ClusterNode
+from redoubt.config.safety_timers import SWITCHOVER_MS
 
 log = logging.getLogger("redoubt")
 
@@ -221,7 +222,7 @@ class SickMaster:
         self._ordered_ms = now_ms
         self.manual_failover.order(successor, now_ms)
         # The replica may obey an order that it confirmed just before the failover timed out.
-        self._paused_until_ms = self.manual_failover.deadline_ms + ORDER_TIMEOUT_MS
+        self._paused_until_ms = self.manual_failover.deadline_ms + SWITCHOVER_MS
         pauses.pause(self.state, PAUSE_REASON, False, self._paused_until_ms)
 
     def _end(self) -> None:

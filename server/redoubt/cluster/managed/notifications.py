@@ -10,10 +10,9 @@ from typing import Final
 
 from redoubt.cluster.bus.watchlist import Watchlist
 from redoubt.cluster.model.nodes import ClusterNode
+from redoubt.config.safety_timers import RENEW_MS
 from redoubt.state.server import ServerState, Session
 
-# Longer than two retransmissions, and early enough for the operator to act within a witness lease.
-UNANSWERED_MS: Final = 1_000
 MESSAGE: Final = b">1\r\n$14\r\nredoubt-status\r\n"
 
 
@@ -63,6 +62,6 @@ class Notifications:
             node
             for node in self.watchlist.watched
             if node.ping_sent_ms
-            and now_ms - max(node.ping_sent_ms, node.exited_ms) >= UNANSWERED_MS
+            and now_ms - max(node.ping_sent_ms, node.exited_ms) >= RENEW_MS
             and node.is_known
         ]

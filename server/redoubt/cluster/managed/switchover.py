@@ -4,9 +4,9 @@ The master orders its best replica to start a manual failover (`manual_failover.
 gets CLUSTER FAILOVER on its client port instead. No write is lost and no client sees an error. The best
 replica is synced, is not shutting down, and has the highest offset.
 
-If an attempt takes longer than `ATTEMPT_MS`, the master tries the next replica. At the deadline, the master
-gives up and keeps its slots. After the switch, the former master lingers, so that clients learn the new owner
-from MOVED on their existing connections.
+If an attempt takes longer than `SWITCHOVER_MS`, the master tries the next replica. At the deadline, the
+master gives up and keeps its slots. After the switch, the former master lingers, so that clients learn the
+new owner from MOVED on their existing connections.
 
 A deleted Pod's address does not refuse connections. A client that asks that address for the slot map waits
 for its own timeout, commonly 5 s. In managed mode, an exiting master or replica therefore keeps answering for
@@ -34,6 +34,7 @@ from redoubt.cluster.failover.manual_failover import ManualFailover
 from redoubt.cluster.model.nodes import ClusterNode
 from redoubt.cluster.model.ports import replication_port
 from redoubt.cluster.model.topology import Topology
+from redoubt.config.safety_timers import SWITCHOVER_MS
 from redoubt.resp.replies import OK, ErrorReply, Reply
 from redoubt.state import wait_reasons
 from redoubt.state.server import ServerState, Waiter
@@ -41,8 +42,6 @@ from redoubt.state.server import ServerState, Waiter
 if TYPE_CHECKING:
     from redoubt.state.server import Session
 
-# A successful attempt takes two round trips and an election. A slower replica is unhealthy.
-ATTEMPT_MS: Final = 2_000
 # How long a former master keeps answering MOVED before it exits.
 LINGER_MS: Final = 300
 # How long a Pod keeps answering as a former master, as a replica, and as a replica whose master has changed.
@@ -105,14 +104,14 @@ class Switchover(QueryListener):
             return False
         if not self.tried and self._gives_notice(now_ms):
             return True
-        if not self.tried or now_ms - self._attempt_ms >= ATTEMPT_MS:
+        if not self.tried or now_ms - self._attempt_ms >= SWITCHOVER_MS:
             return self._try_next(now_ms)
         return True
 
     def _gives_notice(self, now_ms: int) -> bool:
         """Notify the successor if a Service must move first. Return whether the notice is still running."""
         config, notice = self.state.config, self.manual_failover.notice
-        has_time = now_ms + notice.duration_ms() + 2 * ATTEMPT_MS <= self.deadline_ms
+        has_time = now_ms + notice.duration_ms() + 2 * SWITCHOVER_MS <= self.deadline_ms
         if self._notified is None and config.await_role and config.hides_cluster and has_time:
             self._notified = self.successor()
             if self._notified is not None:
@@ -201,11 +200,11 @@ class Switchover(QueryListener):
     def answered(self, query: PeerQuery, reply: Reply, now_ms: int) -> None:
         """Move on to the next replica after an error. OK means that the failover has started."""
         if isinstance(reply, ErrorReply):
-            self._attempt_ms = now_ms - ATTEMPT_MS
+            self._attempt_ms = now_ms - SWITCHOVER_MS
 
     def unanswered(self, query: PeerQuery, now_ms: int) -> None:
         """Move on to the next replica at the next tick."""
-        self._attempt_ms = now_ms - ATTEMPT_MS
+        self._attempt_ms = now_ms - SWITCHOVER_MS
 
 
 class SwitchoverWaiter(Waiter):

@@ -22,10 +22,10 @@ from redoubt.cluster.model.nodes import FAILED, ClusterNode
 from redoubt.cluster.model.topology import Topology
 from redoubt.cluster.wire import messages
 from redoubt.cluster.wire.messages import Message
+from redoubt.config.safety_timers import REPEAT_MS
 from redoubt.interfaces import LISTEN_BUS, CloseListener
 from redoubt.state.server import ServerState
 
-PING_EVERY_MS: Final = 100
 SIBLINGS_FIRST_MS: Final = 1_000
 
 
@@ -58,7 +58,7 @@ class Yielding:
 
     def tick(self, now_ms: int) -> None:
         """Dial the nodes without a link, and ping the others."""
-        if now_ms - self._pinged_ms < PING_EVERY_MS:
+        if now_ms - self._pinged_ms < REPEAT_MS:
             return
         self._pinged_ms = now_ms
         for node in self.topology.sorted_nodes():

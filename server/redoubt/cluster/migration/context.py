@@ -13,7 +13,7 @@ from redoubt.cluster.bus.gossip import Gossip
 from redoubt.cluster.bus.transport import Bus
 from redoubt.cluster.failover.claims import SlotClaims
 from redoubt.cluster.failover.manual_failover import ManualFailover
-from redoubt.cluster.failover.write_fence import WriteFence
+from redoubt.cluster.failover.write_gate import WriteGate
 from redoubt.cluster.managed.role import ManagedRole
 from redoubt.cluster.model.slot_grants import SlotGrant
 from redoubt.cluster.model.topology import Topology
@@ -60,7 +60,7 @@ class MigrationContext:
         gossip: Gossip,
         claims: SlotClaims,
         manual_failover: ManualFailover,
-        fence: WriteFence,
+        gate: WriteGate,
         routing: Routing,
         role: ManagedRole,
         sweeper: SlotSweeper,
@@ -73,7 +73,7 @@ class MigrationContext:
         self.gossip = gossip
         self.claims = claims
         self.manual_failover = manual_failover
-        self.fence = fence
+        self.gate = gate
         self.routing = routing
         self.role = role
         self.sweeper = sweeper

@@ -195,9 +195,9 @@ class Outcome(QueryListener):
     def _reclaim_when_acknowledged(self, grant: SlotGrant, opened: OpenGrant, now_ms: int) -> None:
         """Reclaim the slots once the replicas have acknowledged the epoch.
 
-        Wait while the write fence is engaged, because a successor may have been elected under the same epoch.
+        Wait while the write gate is closed, because a successor may have been elected under the same epoch.
         """
-        if self.context.fence.engage_if_expired(now_ms):
+        if self.context.gate.close_if_expired(now_ms):
             return
         if not self.state.replication.synchronous.is_committed(opened.epoch_offset):
             return

@@ -397,7 +397,7 @@ class Export(LinkOwner):
 
     def _may_switch(self, now_ms: int) -> bool:
         """Return whether this node is a confirmed master with no manual failover in progress."""
-        return self.context.fence.is_confirmed(now_ms) and not self.context.manual_failover.is_in_progress
+        return self.context.gate.is_confirmed(now_ms) and not self.context.manual_failover.is_in_progress
 
     def _tick_paused(self, now_ms: int) -> None:
         if now_ms >= self._deadline_ms or not self._may_switch(now_ms):

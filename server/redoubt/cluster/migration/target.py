@@ -164,7 +164,7 @@ class Import:
         """Return whether this node is a confirmed master that is neither exiting nor switching over."""
         context = self.context
         return (
-            context.fence.is_confirmed(now_ms)
+            context.gate.is_confirmed(now_ms)
             and context.role.is_assigned
             and self.topology.myself.is_master
             and not context.bus.is_terminating

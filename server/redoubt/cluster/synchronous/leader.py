@@ -14,7 +14,8 @@ from redoubt.cluster.model.nodes import NOADDR, NOFAILOVER
 from redoubt.cluster.model.roster import Group, Roster
 from redoubt.cluster.synchronous.member import Member
 from redoubt.cluster.synchronous.poll import Poll
-from redoubt.hooks.synchronous import LEASE_WAIT_MS, NO_OFFSET, highest_shared
+from redoubt.config.safety_timers import READ_LEASE_WAIT_MS
+from redoubt.hooks.synchronous import NO_OFFSET, highest_shared
 
 log = logging.getLogger("redoubt")
 
@@ -37,7 +38,7 @@ class Leader:
         self.progress = self.state.replication.synchronous
         self.roster = roster
         self.poll = Poll(member, "store", roster.text)
-        self.serves_from_ms = self.state.now_ms + LEASE_WAIT_MS
+        self.serves_from_ms = self.state.now_ms + READ_LEASE_WAIT_MS
         self._voters: Poll | None = None
         self._floor = 0  # the roster number in the request to the voters
         self._sufficient_ms = self.state.now_ms  # when enough replicas were last available

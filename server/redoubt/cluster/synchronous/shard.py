@@ -17,7 +17,7 @@ from typing import Final
 from redoubt.clients import holds, pauses
 from redoubt.cluster.bus.failure_detector import FailureDetector
 from redoubt.cluster.failover.manual_failover import ManualFailover
-from redoubt.cluster.failover.write_fence import WriteFence
+from redoubt.cluster.failover.write_gate import WriteGate
 from redoubt.cluster.model.roster import NONE, Group, Roster, parse_roster, parse_term
 from redoubt.cluster.synchronous.leader import Leader
 from redoubt.cluster.synchronous.member import Member
@@ -45,13 +45,13 @@ class SynchronousShard(QuorumHook):
     """This node's part in a synchronous shard."""
 
     def __init__(
-        self, member: Member, manual_failover: ManualFailover, fence: WriteFence, failures: FailureDetector
+        self, member: Member, manual_failover: ManualFailover, gate: WriteGate, failures: FailureDetector
     ) -> None:
         self.member = member
         self.state = member.state
         self.topology = member.topology
         self.manual_failover = manual_failover
-        self.fence = fence
+        self.gate = gate
         self.failures = failures
         self.takeover = Takeover(member, manual_failover)
         self.requests = Requests(member, manual_failover)
@@ -255,7 +255,7 @@ class SynchronousShard(QuorumHook):
             self.takeover.waive()
         if self.takeover.proof is not None or self.takeover.is_waived():
             return True
-        if now_ms < self._yields_until_ms or not self.fence.is_confirmed(now_ms):
+        if now_ms < self._yields_until_ms or not self.gate.is_confirmed(now_ms):
             return False
         if self.manual_failover.is_in_progress and self.manual_failover.is_hurried:
             return False  # A new term would void the proof of a successor that is only slow.

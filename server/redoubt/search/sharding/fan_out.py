@@ -214,7 +214,7 @@ class FanOut(Task):
         member.due_ms[self] = due_ms
 
     def _obstacle(self) -> str:
-        """Explain the missing slots. An unreachable master comes first, because it can fence the others."""
+        """Explain the missing slots. An unreachable master comes first, because it can stop the others."""
         topology = self._member.topology
         if unowned := self._coverage.missing & topology.unowned():
             return f"no shard serves {wire.slots_name(unowned)}"
