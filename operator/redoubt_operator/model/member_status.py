@@ -77,6 +77,7 @@ class MemberStatus:
     silent_replicas: int = 0  # Linked replicas that have stopped acknowledging.
     in_sync_replicas: int = -1  # Replicas that have recently confirmed the stream. -1 for an older server.
     in_sync_ids: str = ""  # Their comma-separated node IDs. An older replica does not send its ID.
+    stale: bool = False  # This replica was more than 5 s behind its master. An older server cannot tell.
     may_be_stale: bool = False  # This replica has no evidence that it kept up with its master to the end.
     # Each is "packet-loss", "slow-disk" or empty. See docs/decisions/0056.
     symptom: str = ""  # Either end of a link may cause its packet loss.

@@ -327,7 +327,9 @@ class Shard:
 
     @property
     def confirming_replicas(self) -> tuple[Server, ...]:
-        """The linked replicas that have recently confirmed the replication stream to their master.
+        """The linked replicas that their master reports as in sync: at most 5 s behind its writes.
+
+        Reads need no more than that. Only a synchronous shard has fewer `healthy_replicas`.
 
         A blocked or cut-off replica notices the end of its link only after a timeout. An older master reports
         just a count, so the replicas that are furthest behind are taken to be the missing ones.

@@ -1,9 +1,9 @@
 """Choose the replica that takes over in a switchover.
 
-A replica is caught up when its full sync is complete, its link is up, its lag is bounded and its search
-indexes are built. Planned changes wait for that state, not only for a running Pod, and therefore lose no data
-and fail no query. Among several candidates, the operator prefers the most even spread of masters, so that
-rolling updates do not concentrate them.
+A replica is caught up when it is in sync (`Shard.healthy_replicas`), can take over without a long pause, and
+has built its search indexes. Planned changes wait for that state, not only for a running Pod, and therefore
+lose no data and fail no query. Among several candidates, the operator prefers the most even spread of
+masters, so that rolling updates do not concentrate them.
 """
 
 from collections import Counter
@@ -15,8 +15,8 @@ from redoubt_operator.model.observation import Unknown
 from redoubt_operator.plan.core.draft import WAITING_S, Draft, target
 from redoubt_operator.plan.core.view import ClusterView, Server, Shard
 
-# The default backlog size of Redis. A replica with more lag may need a full sync after a broken link. A
-# switchover waits for the remaining stream, at most 8 ms at 1 Gbit/s. Offsets are read milliseconds apart.
+# A switchover pauses writes until the replica has the remaining stream. An in-sync replica can be 5 s behind,
+# and an older master sets no limit. This much takes 8 ms at 1 Gbit/s, and is the default backlog of Redis.
 LAG_BYTES_MAX: Final = 1024 * 1024
 
 
@@ -28,14 +28,10 @@ def lag_bytes(shard: Shard, server: Server) -> int:
     return max(0, master.status.repl_offset - server.status.repl_offset)
 
 
-def caught_up_replicas(shard: Shard) -> tuple[Server, ...]:
-    """Return the replicas that could take over now: synced, connected, indexed and within `LAG_BYTES_MAX`."""
-    return tuple(one for one in current_replicas(shard) if not one.is_building_indexes)
-
-
-def current_replicas(shard: Shard) -> tuple[Server, ...]:
-    """Return the replicas that are caught up except for their indexes, for a switchover that cannot wait."""
-    return tuple(one for one in shard.healthy_replicas if lag_bytes(shard, one) <= LAG_BYTES_MAX)
+def caught_up_replicas(shard: Shard, *, is_urgent: bool = False) -> tuple[Server, ...]:
+    """Return the in-sync replicas that could take over now. An urgent switchover waits for no index."""
+    close = (one for one in shard.healthy_replicas if lag_bytes(shard, one) <= LAG_BYTES_MAX)
+    return tuple(one for one in close if is_urgent or not one.is_building_indexes)
 
 
 def why_not_caught_up(shard: Shard, server: Server) -> str:

@@ -18,7 +18,7 @@ from redoubt_operator.model.timers import NODE_TIMEOUT_MS, RETURN_S
 from redoubt_operator.plan.core.conditions import CACHE_POLICIES, age_s, unavailable_s
 from redoubt_operator.plan.core.deletion_hints import deletion_hint, describe_copies
 from redoubt_operator.plan.core.messages import counted, sentences
-from redoubt_operator.plan.core.staleness import is_stale
+from redoubt_operator.plan.core.staleness import is_stale, missed_write
 from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Shard
 from redoubt_operator.plan.failover import evidence
 from redoubt_operator.plan.failover.fenced import is_rest_fenced
@@ -240,12 +240,16 @@ def _newer_copy(
         return None
     master = next((one for one in shard.staying if one.node_id in shard.owner_ids[:1]), None)
     if master is None or master.status is None or master.status.phase is not Phase.YIELDING:
-        if waited_s >= RETURN_S or not is_stale(shard, replica) or not _may_return(spec, view, shard):
+        write = missed_write(shard, replica)
+        volume = _awaited_volume(spec, view, shard, write.get("claim"))
+        if waited_s >= RETURN_S or not is_stale(shard, replica) or not volume:
             return None
-        write = shard.ledger["unreplicated"]
+        amount = (
+            f"at least {status.bytes_before(write['position']):,} bytes of" if write else "its master's last"
+        )
         text = (
-            f"Pod {replica.pod.name} lacks at least {status.bytes_before(write['position']):,} bytes "
-            f"of writes. The operator waits up to {RETURN_S / 60:.0f} minutes for {write['holder']}."
+            f"Pod {replica.pod.name} lacks {amount} writes. The operator waits up to {RETURN_S / 60:.0f} "
+            f"minutes for volume {volume}."
         )
     elif master.status.loading:
         text = f"Pod {master.pod.name} is loading data that may be newer than that of its replicas."
@@ -273,14 +277,21 @@ def _is_ahead(master: MemberStatus, replica: MemberStatus) -> bool:
     return has_all and replica.has_write(master.last_write) is False
 
 
-def _may_return(spec: ClusterSpec, view: ClusterView, shard: Shard) -> bool:
-    """Return whether the missing writes are in an AOF on which a server can still start."""
-    running = {one.pod.claim for one in shard.servers if one.status is not None}
-    return spec.persistence_mode is PersistenceMode.AOF and any(
-        shard.ledger["unreplicated"].get("claim") == one.name
-        and not (one.is_terminating or one.name in running or one.uid in view.seen.stranded)
-        for one in shard.claims
+def _awaited_volume(spec: ClusterSpec, view: ClusterView, shard: Shard, holder: str | None) -> str:
+    """Return the volume with the master's AOF, if a server can still start on that volume.
+
+    `holder` is that volume according to the ledger. Without it, only the volumes of other members are known.
+    """
+    ruled_out = {
+        one.pod.claim
+        for one in shard.servers
+        if one.status or (holder is None and one.node_id not in ("", *shard.owner_ids))
+    }
+    claims = (one for one in shard.claims if holder in (None, one.name) and one.name not in ruled_out)
+    usable = (
+        one for one in claims if not (one.is_terminating or one.is_blank or one.uid in view.seen.stranded)
     )
+    return next((one.name for one in usable if spec.persistence_mode is PersistenceMode.AOF), "")
 
 
 def _master_silent(view: ClusterView, shard: Shard, missing: int) -> Wait:

@@ -16,7 +16,7 @@ from redoubt_operator.plan.core.messages import named, sentences
 from redoubt_operator.plan.core.view import ClusterView, Server, Shard
 from redoubt_operator.plan.failover.candidates import (
     best_candidate,
-    current_replicas,
+    caught_up_replicas,
     is_known_to_masters,
     switch_over,
 )
@@ -33,7 +33,7 @@ def leave_failed_disk(view: ClusterView, shard: Shard, draft: Draft) -> None:
     if master is None or master.status is None or not master.refuses_writes_for_disk:
         return
     evidence = f"Pod {master.pod.name} rejects writes with MISCONF: {master.status.write_error}"
-    able = [one for one in current_replicas(shard) if _has_working_disk(one)]
+    able = [one for one in caught_up_replicas(shard, is_urgent=True) if _has_working_disk(one)]
     candidate = best_candidate(view, (one for one in able if is_known_to_masters(view, one)))
     can_switch = candidate is not None and not view.is_moving(shard.index)
     if candidate is not None and can_switch and not draft.is_busy(shard.index):
@@ -85,7 +85,11 @@ def _has_working_disk(server: Server) -> bool:
 
 def _why_no_switchover(shard: Shard) -> str:
     warning = "Warning: restarting the master can lose the writes that it has not saved."
-    statuses = {one.pod.name: one.status for one in current_replicas(shard) if one.status is not None}
+    statuses = {
+        one.pod.name: one.status
+        for one in caught_up_replicas(shard, is_urgent=True)
+        if one.status is not None
+    }
     if older := [pod for pod, one in statuses.items() if one.disk_free_bytes < 0 and not one.write_error]:
         return (
             f"Pod {older[0]} runs an older server that does not report its free disk space. If `kubectl exec "

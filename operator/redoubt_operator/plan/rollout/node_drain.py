@@ -17,7 +17,7 @@ from redoubt_operator.plan.core.draft import WAITING_S, Blocker, Draft
 from redoubt_operator.plan.core.view import INDEX_WAIT_S, ClusterView, Server
 from redoubt_operator.plan.failover.candidates import (
     best_candidate,
-    current_replicas,
+    caught_up_replicas,
     is_known_to_masters,
     is_on_cordoned_node,
     switch_over,
@@ -35,7 +35,9 @@ def move_masters_off_cordoned_nodes(view: ClusterView, draft: Draft) -> None:
             continue
         host = view.host(master)
         state = "cordoned" if host is not None and host.is_cordoned else "unready"
-        elsewhere = [one for one in current_replicas(shard) if not is_on_cordoned_node(view, one)]
+        elsewhere = [
+            one for one in caught_up_replicas(shard, is_urgent=True) if not is_on_cordoned_node(view, one)
+        ]
         candidates = [one for one in elsewhere if not one.delays_drains]
         candidate = best_candidate(view, (one for one in candidates if is_known_to_masters(view, one)))
         if candidate is None and candidates:

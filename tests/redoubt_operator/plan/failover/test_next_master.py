@@ -10,14 +10,17 @@ from typing import Any
 import pytest
 
 import redoubt_operator
+from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.observation import MemberStatus, Unknown
 from redoubt_operator.model.tie_breaker import Entry, Record, State, format_record
+from redoubt_operator.model.timers import RETURN_S
 from redoubt_operator.plan.core.view_builder import build_view
 from redoubt_operator.plan.failover.next_master import Assign, Decision, Elect, Wait, next_master
 from redoubt_operator.resource.spec import ClusterSpec
 from tests.redoubt_operator.world import World, running
 
 MASTER, REPLICA = "demo-0-0", "demo-0-1"
+AOF = {"persistence": {"mode": "aof"}, "storage": {"size": "1Gi"}}
 TRIO = {"topology": "Replicated", "replicasPerShard": 2}
 
 
@@ -78,3 +81,39 @@ def test_an_excluded_voter_does_not_count_although_the_operator_reaches_it(state
     world.kill(MASTER, down_for=5)
     record(world, state, "demo-0-2")
     assert type(decide(world)) is expected
+
+
+@pytest.mark.parametrize("is_fenced", [False, True], ids=["dead", "fenced"])
+def test_a_replica_that_reports_itself_stale_waits_for_the_aof_without_a_ledger(is_fenced: bool) -> None:
+    world = running(AOF, elects=False)
+    if is_fenced:
+        world.hosts[MASTER].is_silent = True
+    else:
+        world.kill(MASTER, down_for=5)
+    world.reconcile(prefix=0)
+    record(world, State.FENCED if is_fenced else State.ARMED, MASTER)
+    assert isinstance(decide(world, witnesses_version=7), Elect)
+    wait = decide(world, witnesses_version=7, stale=True)
+    assert isinstance(wait, Wait) and wait.blocker is BlockerReason.NEWER_COPY_AWAITED
+    assert f"volume {world.hosts[MASTER].pod.claim}." in wait.evidence
+    world.now_s += RETURN_S
+    assert isinstance(decide(world, witnesses_version=7, stale=True), Elect)
+
+
+@pytest.mark.parametrize(
+    "spec", [{}, {**AOF, "memory": {"evictionPolicy": "allkeys-lru"}}], ids=["no aof", "cache"]
+)
+def test_a_stale_replica_is_promoted_if_no_newer_copy_is_worth_the_wait(spec: dict[str, Any]) -> None:
+    world = running(spec, elects=False)
+    world.kill(MASTER, down_for=5)
+    assert isinstance(decide(world, stale=True), Elect)
+
+
+def test_a_stale_replica_does_not_wait_for_the_volume_of_a_sibling() -> None:
+    world = running({**AOF, "replicasPerShard": 2}, elects=False)
+    for pod in (MASTER, "demo-0-2"):
+        world.kill(pod, down_for=5)
+    claim, disk = world.volumes[world.hosts[MASTER].pod.claim]
+    assert isinstance(decide(world, stale=True), Wait)
+    world.volumes[claim.name] = (replace(claim, is_terminating=True), disk)
+    assert isinstance(decide(world, stale=True), Elect)
