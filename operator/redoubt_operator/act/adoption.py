@@ -90,8 +90,8 @@ async def _adopt(kube: Kube, meta: ClusterMeta, resource: Resource, name: str) -
         if service is None or not is_own(service, meta):
             return False
         owner = {"apiVersion": "v1", "kind": "Service", "name": name, "uid": service["metadata"]["uid"]}
-    fence = {key: live["metadata"][key] for key in ("uid", "resourceVersion")}
+    preconditions = {key: live["metadata"][key] for key in ("uid", "resourceVersion")}
     await kube.merge_patch(
-        resource, meta.namespace, name, {"metadata": {**fence, "ownerReferences": [owner]}}
+        resource, meta.namespace, name, {"metadata": {**preconditions, "ownerReferences": [owner]}}
     )
     return True

@@ -1,7 +1,7 @@
 """Execute the certificate actions: sign certificates, and copy them between Secrets.
 
 Private keys are read only here, and go directly from one Secret to the other. No observation, plan or log has
-them. Both Secrets are fenced by the observed resourceVersion.
+them. Both Secrets are guarded by the observed resourceVersion.
 """
 
 import base64

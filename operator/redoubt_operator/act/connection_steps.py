@@ -1,6 +1,6 @@
 """Write the connection Secrets of clusters and of RedoubtUsers.
 
-A write either creates the Secret or is fenced by resourceVersion, so a foreign Secret is never changed.
+A write either creates the Secret or is guarded by resourceVersion, so a foreign Secret is never changed.
 """
 
 from redoubt_operator.act.object_steps import NameTaken
@@ -65,6 +65,6 @@ async def publish_user_secret(
         if not is_own(secret, user):
             changes["ownerReferences"] = owners
         if changes or not data.items() <= data_of(secret).items():
-            fenced = {"resourceVersion": secret["metadata"]["resourceVersion"], **changes}
-            await kube.merge_patch(SECRETS, user.namespace, name, {"metadata": fenced, "data": data})
+            guarded = {"resourceVersion": secret["metadata"]["resourceVersion"], **changes}
+            await kube.merge_patch(SECRETS, user.namespace, name, {"metadata": guarded, "data": data})
     return digest_of(password)

@@ -1,6 +1,6 @@
 """Create, patch and delete the Kubernetes objects of a cluster.
 
-Patches and deletions are fenced by uid, and by resourceVersion where the action has one. They never affect an
+Patches and deletions are guarded by uid, and by resourceVersion where the action has one. They never touch an
 object that has taken the name of the observed object.
 """
 
@@ -129,7 +129,7 @@ async def resize_pod(kube: Kube, action: ResizePod, meta: ClusterMeta) -> None:
 async def patch_object(
     kube: Kube, action: LabelPod | AnnotatePod | PatchClaim | PatchMetadata, meta: ClusterMeta
 ) -> None:
-    """Merge-patch an object, fenced by uid."""
+    """Merge-patch an object, guarded by uid."""
     match action:
         case AnnotatePod():
             patch = {"metadata": {"uid": action.uid, "annotations": dict(action.annotations)}}

@@ -5,7 +5,7 @@ The API server then responds from its watch cache, but never with a state older 
 `is_live` goes to storage instead.
 
 Writes never touch an object of another owner that has the same name, whenever that object appeared. An apply
-is fenced by the observed uid, a delete has preconditions, and a create leaves an existing object alone. An
+is guarded by the observed uid, a delete has preconditions, and a create leaves an existing object alone. An
 apply is skipped only if the live object still has the resourceVersion that the last apply of the same
 manifest returned.
 """
@@ -124,8 +124,8 @@ class Kube(ApiTransport):
             return False
         else:
             await self._own_by_apply(resource, live)
-            fenced = {**manifest, "metadata": {**metadata, "uid": live["metadata"]["uid"]}}
-            answer = await self._server_side_apply(resource, fenced)
+            guarded = {**manifest, "metadata": {**metadata, "uid": live["metadata"]["uid"]}}
+            answer = await self._server_side_apply(resource, guarded)
         if len(self._applied) >= APPLIED_MAX:
             self._applied.clear()
         self._applied[key] = (answer["metadata"]["resourceVersion"], digest)
@@ -143,14 +143,14 @@ class Kube(ApiTransport):
         if [one.get("operation") for one in ours] != ["Update"]:
             return
         applied = [{**one, "operation": "Apply"} if one is ours[0] else one for one in entries]
-        fence = {name: live["metadata"][name] for name in ("uid", "resourceVersion")}
-        patch = {"metadata": {**fence, "managedFields": applied}}
+        preconditions = {name: live["metadata"][name] for name in ("uid", "resourceVersion")}
+        patch = {"metadata": {**preconditions, "managedFields": applied}}
         namespace, name = live["metadata"]["namespace"], live["metadata"]["name"]
         try:
             await self.merge_patch(resource, namespace, name, patch)
         except ApiError as error:
             newer = await self.get(resource, namespace, name, is_live=True) if error.is_conflict else None
-            if attempts <= 1 or newer is None or newer["metadata"]["uid"] != fence["uid"]:
+            if attempts <= 1 or newer is None or newer["metadata"]["uid"] != preconditions["uid"]:
                 raise
             await self._own_by_apply(resource, newer, attempts - 1)
 
@@ -167,11 +167,11 @@ class Kube(ApiTransport):
 
         With a `version`, the write fails with a conflict unless the resource has that resourceVersion.
         """
-        fence = {"uid": uid} | ({"resourceVersion": version} if version else {})
+        preconditions = {"uid": uid} | ({"resourceVersion": version} if version else {})
         body = {
             "apiVersion": resource.api_version,
             "kind": resource.kind,
-            "metadata": {"namespace": namespace, "name": name, **fence},
+            "metadata": {"namespace": namespace, "name": name, **preconditions},
             "status": status,
         }
         return await self._server_side_apply(resource, body, "status")
@@ -221,7 +221,7 @@ class Kube(ApiTransport):
     async def replace(
         self, resource: Resource, manifest: Manifest, timeout_s: float, attempts: int = 1
     ) -> Json:
-        """Replace an object, fenced by the manifest's resourceVersion."""
+        """Replace an object, guarded by the manifest's resourceVersion."""
         metadata = manifest["metadata"]
         return await self.request(
             "PUT",
@@ -237,7 +237,7 @@ class Kube(ApiTransport):
     async def merge_patch(
         self, resource: Resource, namespace: str, name: str, patch: Manifest, subresource: str = ""
     ) -> Json:
-        """Merge-patch an object. A uid or resourceVersion in the patch acts as a fence.
+        """Merge-patch an object. A uid or resourceVersion in the patch is a precondition.
 
         Lists are replaced. A subresource gets a strategic merge patch, which merges list entries by name.
         """
@@ -283,7 +283,7 @@ class Kube(ApiTransport):
         """Evict exactly the observed Pod. Return False if the Pod is already gone.
 
         Raises ApiError with status 429, without a retry, if the PodDisruptionBudget forbids the eviction.
-        There is no resourceVersion fence: the API server decrements the budget before it checks the version,
+        No resourceVersion is sent: the API server decrements the budget before it checks the version,
         so a mismatch would keep the budget at zero for two minutes.
         """
         body = {

@@ -113,7 +113,7 @@ def _refusal(source: _PasswordSource, secret: Json | None) -> str:
 
 
 def _patch(source: _PasswordSource, secret: Json, ends_s: float) -> Json:
-    """Return a patch that sets a new password and removes expired ones, fenced by resourceVersion."""
+    """Return a patch that sets a new password and removes expired ones, guarded by resourceVersion."""
     data = secret.get("data") or {}
     now_s = time.time()
     changed: dict[str, str | None] = {

@@ -1,6 +1,6 @@
 """The actions that the planner can request, and the plan that holds them.
 
-An action is one idempotent effect, so repeating it after a crash is harmless. Each action carries its fence:
+An action is one idempotent effect, so repeating it after a crash is harmless. Each action carries its guard:
 uid and resourceVersion for the API, or the observed config epoch and the Lease transitions for a server.
 `because` is the reason that logs, Events and tests share. The class names appear in logs and metric labels,
 so do not rename them. A `shard` of None means the whole cluster. `lanes.py` says which actions run in order.
@@ -74,7 +74,7 @@ class StorePasswords:
 
 @dataclass(frozen=True, slots=True)
 class ReplacePassword:
-    """Write a new random password to the generated Secret, fenced by resourceVersion."""
+    """Write a new random password to the generated Secret, guarded by resourceVersion."""
 
     resource_version: str
     because: str
@@ -111,7 +111,7 @@ class CreatePod:
 
 @dataclass(frozen=True, slots=True)
 class DeletePod:
-    """Delete a Pod, fenced by uid and resourceVersion.
+    """Delete a Pod, guarded by uid and resourceVersion.
 
     A `grace_period_s` of None uses the Pod's own grace period, and 0 forces the deletion. An eviction
     (`uses_eviction`) respects the shard's PodDisruptionBudget, so the operator and a node drain cannot remove
@@ -130,7 +130,7 @@ class DeletePod:
 
 @dataclass(frozen=True, slots=True)
 class DeleteClaim:
-    """Delete a removed member's PersistentVolumeClaim, fenced by uid and resourceVersion."""
+    """Delete a removed member's PersistentVolumeClaim, guarded by uid and resourceVersion."""
 
     claim: str
     uid: str
@@ -161,7 +161,7 @@ class DeleteService:
 
 @dataclass(frozen=True, slots=True)
 class LabelPod:
-    """Merge labels into a Pod's metadata, fenced by uid."""
+    """Merge labels into a Pod's metadata, guarded by uid."""
 
     pod: str
     uid: str
@@ -172,7 +172,7 @@ class LabelPod:
 
 @dataclass(frozen=True, slots=True)
 class AnnotatePod:
-    """Merge annotations into a Pod's metadata, fenced by uid. A value of None removes the annotation."""
+    """Merge annotations into a Pod's metadata, guarded by uid. A value of None removes the annotation."""
 
     pod: str
     uid: str
@@ -199,7 +199,7 @@ class ResizePod:
 
 @dataclass(frozen=True, slots=True)
 class PatchMetadata:
-    """Merge-patch the labels and annotations of an object, fenced by the uid in the partial manifest."""
+    """Merge-patch the labels and annotations of an object, guarded by the uid in the partial manifest."""
 
     manifest: Manifest
     because: str

@@ -34,7 +34,7 @@ class RestoreCa:
 
 @dataclass(frozen=True, slots=True)
 class RetainCa:
-    """Write the retained copy of the CA. Both Secrets are fenced. An empty `copy_version` means create."""
+    """Write the retained copy of the CA. Both Secrets are guarded. An empty `copy_version` means create."""
 
     ca_version: str
     copy_version: str
@@ -47,7 +47,7 @@ class RetainCa:
 class StoreCertificate:
     """Write the certificate Secret that members mount, from a certificate Secret or from the CA.
 
-    Both Secrets are fenced by resourceVersion. An empty `mounted_version` means create.
+    Both Secrets are guarded by resourceVersion. An empty `mounted_version` means create.
     """
 
     source: str

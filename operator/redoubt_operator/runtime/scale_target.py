@@ -54,7 +54,7 @@ async def _has_autoscaler(kube: Kube, key: Key) -> bool:
 
 
 async def _set_default_shards(kube: Kube, key: Key) -> None:
-    """Write the default, fenced by a fresh resourceVersion so that a user's value is never overwritten."""
+    """Write the default, guarded by a fresh resourceVersion so that a user's value is never overwritten."""
     live = await kube.get(CLUSTERS, key.namespace, key.name, is_live=True)
     if live is None or not _lacks_shards(live):
         return

@@ -1,7 +1,7 @@
 """Delete the PersistentVolumeClaims of a storage request that was withdrawn before it took effect.
 
 The class and the size of a pending claim are immutable, so only a new claim can follow a corrected spec.
-A claim that was never bound has no data. The deletion is fenced by the claim's resourceVersion, and therefore
+A claim that was never bound has no data. The deletion depends on the claim's resourceVersion, and therefore
 fails if Kubernetes binds the claim first.
 """
 
