@@ -31,7 +31,7 @@ from redoubt.interfaces import (
 )
 from redoubt.node import Node
 from redoubt.resp.replies import Reply
-from redoubt.runtime.busy.heartbeat import is_readable_bus_link
+from redoubt.runtime.busy.heartbeat import is_config_write, is_readable_bus_link
 from redoubt.state.server import Session
 from testbed.simulator import files
 from testbed.simulator.hosts import End, Host
@@ -60,7 +60,7 @@ class TimedProcess(PodProcess):
         self.is_stopped = False  # by SIGSTOP
         self.stops_at = ""
         self.changes = 0  # The dataset's counter of changes at the end of the last iteration.
-        self.suspended_ms = 0  # When the current iteration first waited, or 0.
+        self.has_waited = False  # in the current iteration
         self.resume: Callable[[], None] | None = None
         self.checked_ms = 0  # When the server last decided that replies may leave.
         self.unread: dict[End, bytes] = {}
@@ -81,7 +81,7 @@ class TimedProcess(PodProcess):
     def serve_others(self, caller: Link) -> None:
         self.timed.serve_clients(self, caller)
 
-    def script_ended(self) -> None:
+    def long_work_ended(self) -> None:
         self.timed.catch_up(self)
 
 
@@ -122,7 +122,7 @@ class TimedWorld(PodWorld):
     def freeze(self, address: str, point: str = "idle") -> None:
         """Stop the process at a point of its next write, or at once if it is already waiting."""
         process = self.processes[self.hosts[address]]
-        if point == "idle" or process.suspended_ms:
+        if point == "idle" or process.has_waited:
             process.is_stopped = process.host.is_frozen = True
             process.stops_at = ""
             return
@@ -137,7 +137,7 @@ class TimedWorld(PodWorld):
     def thaw(self, address: str) -> None:
         process = self.processes[self.hosts[address]]
         was_stopped, process.is_stopped, process.stops_at = process.is_stopped, False, ""
-        if process.suspended_ms:
+        if process.has_waited:
             self._wake(process)
         elif was_stopped:
             super().thaw(address)
@@ -153,7 +153,7 @@ class TimedWorld(PodWorld):
         """Suspend the running process for a duration, and for as long as SIGSTOP or its disk stops it."""
         host = process.host
         host.is_frozen = True
-        process.suspended_ms = process.suspended_ms or process.monotonic_ms()
+        process.has_waited = True
         self._waiting[current_thread()] = process
 
         def plan(delay_ms: int, resume: Callable[[], None]) -> None:
@@ -194,7 +194,7 @@ class TimedWorld(PodWorld):
     def _handle(self, event: Callable[[], None]) -> None:
         super()._handle(event)
         if self._waiting and (process := self._waiting.pop(current_thread(), None)):
-            process.suspended_ms = 0
+            process.has_waited = False
             if self._is_alive(process):
                 super().thaw(process.host.address)
             self._suspender.end_event()
@@ -215,16 +215,14 @@ class TimedWorld(PodWorld):
         else:
             super()._fulfil(host, node, effect)
 
-    def _finish_turn(self, host: Host, node: Node, stall_ms: int = 0) -> None:
+    def _finish_turn(self, host: Host, node: Node) -> None:
         process = self.processes[host]
         if process.stops_at:
             self._reach(process, node, "replicas")
             super()._flush(host, node, True)
             self._reach(process, node, "check")
-        if process.suspended_ms:
-            stall_ms = process.monotonic_ms() - process.suspended_ms
         process.checked_ms = self.now_ms
-        super()._finish_turn(host, node, stall_ms)
+        super()._finish_turn(host, node)
         process.changes = _changes(node)
 
     def _flush(self, host: Host, node: Node, is_held: bool) -> None:
@@ -285,7 +283,10 @@ class TimedWorld(PodWorld):
             assert isinstance(end.link, BusLink) and isinstance(end.link.owner, Bus)
             end.link.owner.received_while_busy(end.link, process.unread.pop(end), process.monotonic_ms())
         if node.state.dirty_lanes[LANE_BUS]:
-            self._perform_pending(process.host, node)
+            promises = [one for one in node.state.effects if is_config_write(one)]
+            node.state.effects = [one for one in node.state.effects if not is_config_write(one)]
+            for effect in promises:
+                self._fulfil(process.host, node, effect)
             self._flush_lane(node.state.dirty_lanes[LANE_BUS])
 
     def catch_up(self, process: TimedProcess) -> None:
@@ -316,7 +317,10 @@ class TimedWorld(PodWorld):
             state.log.flush(state.now_ms)
             self._perform_pending(host, node)
         self._flush_lane(state.dirty_lanes[LANE_REPLICA])
-        if not state.replication.holds_replies():
+        is_held = state.replication.holds_replies()
+        if state.cluster is not None:
+            state.cluster.hold_late_replies(process.monotonic_ms())
+        if not is_held:
             process.checked_ms = self.now_ms
             lane = state.dirty_lanes[LANE_CLIENT]
             others = [link for link in lane if link is not caller]

@@ -1,7 +1,7 @@
 """One simulation of a cluster's life: random specs, workloads, operations and overlapping faults.
 
-    python -m tests.sim.life --seeds 100 --first 0      check seeds
-    python -m tests.sim.life --shrink 17                print the fewest steps with which seed 17 fails
+    python -m tests.sim.life --seeds 100 --first 0      check seeds, and print the shortest failing transcripts
+    python -m tests.sim.life --only 17 --log            check one seed, and print all logs
     python -m tests.sim.life --play FILE [--rewrite]    play transcripts, and update their expected output
 
 The servers and the planner are the real code. Read `steps.py` first, which has the table of steps.
@@ -28,9 +28,7 @@ def main() -> None:
     add = parser.add_argument
     add("--seeds", type=int, default=100, help="Number of seeds.")
     add("--first", type=int, default=0, help="First seed.")
-    add(
-        "--shrink", type=int, nargs="+", metavar="SEED", help="Print the shortest transcripts of these seeds."
-    )
+    add("--only", type=int, nargs="+", metavar="SEED", help="Run these seeds instead of a range.")
     add("--no-shrink", action="store_true", help="Print only one line for each failed seed.")
     add("--stop", action="store_true", help="Stop at the first failed seed.")
     add("--porcupine", action="store_true", help="Also check synchronous shards with Porcupine.")
@@ -63,7 +61,7 @@ def _play_files(options: argparse.Namespace) -> int:
 
 def _check_seeds(options: argparse.Namespace) -> int:
     failures, overlaps, deliveries, runs = Counter[str](), Counter[int](), 0, []
-    for seed in options.shrink or range(options.first, options.first + options.seeds):
+    for seed in options.only or range(options.first, options.first + options.seeds):
         runs.append(steps := draw(seed))
         outcome = play(steps, options.porcupine)
         deliveries += outcome.deliveries

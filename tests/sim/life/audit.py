@@ -23,8 +23,8 @@ from tests.sim.life.script import Violation
 
 # A replica is out of sync after 5 s, and the operator looks every 5 s.
 NOTICE_MS: Final = 13_000
-# A replica confirms the stream every second. A crashed master cannot know whether a later write has arrived.
-TRANSIT_MS: Final = 1_500
+# A write counts as in transit for 2 s. The margin covers the sampling and the drift of a clock.
+TRANSIT_MS: Final = 2_500
 DIVERGED: Final = "diverged-"
 
 

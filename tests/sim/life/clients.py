@@ -48,6 +48,7 @@ class Connection:
         self.server = cluster.cluster(address)
         self.process = self.world.processes[cluster.host(address)]
         self.needs_library = False
+        self.was_master = False  # when the last write was sent
         self._decoder = ReplyDecoder()
         self._replies: list[Reply] = []
         self._count = 0
@@ -214,6 +215,7 @@ class Clients:
         write.is_atomic = form not in ("plain", "pop")
         write.sent_ms = write.sent_ms or self.world.now_ms
         write.attempts += 1
+        connection.was_master = connection.server.topology.myself.owns_slots
 
         def note(replies: list[Reply] | None) -> None:
             if replies is None:
@@ -248,7 +250,7 @@ class Clients:
 
     def _fail(self, connection: Connection, what: str) -> None:
         # A former master of the Replicated topology closes its direct clients on purpose.
-        if connection.end.address == CONTROL_PLANE or connection.server.topology.myself.owns_slots:
+        if connection.end.address == CONTROL_PLANE or connection.was_master:
             self.on_failure(f"{connection.address} {what}")
 
 

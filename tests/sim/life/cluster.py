@@ -14,31 +14,43 @@ from typing import Any, Final
 from redoubt.reports.readiness import reasons
 from redoubt_operator.model import actions as do
 from redoubt_operator.model import names
-from redoubt_operator.model.observation import HostNode, Observation
+from redoubt_operator.model.observation import CONNECTION_REFUSED, HostNode, Member, Observation, Pod, Unknown
+from redoubt_operator.observe.outages import Outages
+from redoubt_operator.resource.spec import ClusterSpec
 from testbed.simulator.sockets import SocketWorld
 from tests.sim.kubernetes import Kubernetes, Placed
 from tests.sim.life.layout import Layout
 from tests.sim.life.logs import log
 from tests.sim.machines import CONTROL_PLANE
 from tests.sim.managed import Managed
-from tests.sim.operator_model import LOOK_AGAIN_MS_MAX, OperatorModel, Process
+from tests.sim.operator_model import LOOK_AGAIN_MS_MAX, OperatorModel, Process, Question
 
 # The operator looks again this soon after it has acted, and doubles the delay while it keeps acting.
 AFTER_ACTING_MS: Final = 100
 
 
 class Leader(OperatorModel):
-    """An operator whose API server can refuse writes or return an old status."""
+    """An operator that measures outages, and whose API server can refuse writes or return an old status."""
 
-    outdated_status: Mapping[str, Any] | None = None
-    _has_acted = False
+    def __init__(self, world: SocketWorld, kubernetes: Kubernetes, spec: ClusterSpec, lease: int) -> None:
+        super().__init__(world, kubernetes, spec, lease)
+        self.outdated_status: Mapping[str, Any] | None = None
+        self._outages = Outages()
+        self._has_acted = False
 
     def _look(self) -> Generator[int, None, Observation]:
         if not self._has_acted:
             self.resync_ms = LOOK_AGAIN_MS_MAX
         self._has_acted = False
         seen = yield from super()._look()
-        return seen if self.outdated_status is None else replace(seen, status=self.outdated_status)
+        self._outages.update(seen, self.world.now_ms / 1000)
+        return replace(seen, outages=self._outages.all(), status=self.outdated_status or seen.status)
+
+    def _member(self, pod: Pod, questions: list[Question], now_s: float) -> Member:
+        member = super()._member(pod, questions, now_s)
+        if questions or pod.ip not in self.world.hosts or not isinstance(member.status, Unknown):
+            return member
+        return replace(member, status=replace(member.status, reason=CONNECTION_REFUSED))
 
     def _run_lane(self, lane: list[do.Action]) -> Process:
         if not self._has_acted and not all(isinstance(one, do.RecordEvent) for one in lane):
@@ -112,6 +124,9 @@ class Cluster(Managed):
         """Return whether the tie-breaker, if it applies, has no decision pending."""
         states = {one["state"] for one in self.kubernetes.status.get("tieBreaker", {}).get("members", ())}
         return self.layout.tiebreaker != "on" or self.replicas == 0 or states <= {"Armed"}
+
+    def has_recovered(self) -> bool:
+        return self.holds("Ready") and self.is_armed() and self.is_healthy()
 
     # Machines.
 

@@ -110,7 +110,7 @@ class Disturbances:
         now_ms = self.world.now_ms
         pending = [one for one in self.unsettled() if not one.drift_percent]
         is_over = pending and all(one.ended_ms + SETTLE_MS <= now_ms for one in pending)
-        if is_over and self.is_operator_working() and self.cluster.is_armed() and self.cluster.is_healthy():
+        if is_over and self.is_operator_working() and self.cluster.has_recovered():
             for one in pending:
                 one.settled_ms = now_ms
 

@@ -67,7 +67,7 @@ def _recover(life: Life) -> None:
                 life.output.append(f"a person follows the hint of {blocker['reason']}")
                 life.world.run(2_000)
         is_calm = not life.disturbances.active() and life.disturbances.is_operator_working()
-        return is_calm and cluster.is_healthy() and cluster.is_armed() and cluster.holds("Ready")
+        return is_calm and cluster.has_recovered()
 
     if not _reaches(life, has_recovered, RECOVERY_MS_MAX):
         status = cluster.kubernetes.status

@@ -63,7 +63,7 @@ def layout_of(step: Step) -> Layout:
 def draw_layout(random: Random, seed: int) -> Layout:
     """Draw a valid layout. Small ones are frequent, because they cost less and have less margin."""
     choice = random.choice
-    shards = choice((1,) * 9 + (2, 2, 2, 3, 3, 3, 3, 3, choice((4, 5, 6))))
+    shards = choice((1,) * 9 + (2, 2, 2, 3, 3, 3, 3, 3, choice((3, 4, 5, 6))))
     replicas = choice((0, 1, 1, 1, 1, 1, 2, 2, 2, 2) if shards == 1 else (0, 1, 1, 1, 1, 1, 1, 1, 1, 2))
     volumes = choice(("none", "none", "network", "network", "network", "local"))
     persistence = choice(
@@ -82,6 +82,6 @@ def draw_layout(random: Random, seed: int) -> Layout:
         persistence=persistence,
         durability=durability,
         tiebreaker=choice(("on",) * 12 + ("off", "off", "mixed")),
-        dataset=choice(("tiny", "ordinary", "ordinary", "ordinary", "full")),
+        dataset=choice(("tiny",) * 3 + ("ordinary",) * 6 + ("full",)),
         seed=seed,
     )

@@ -64,7 +64,8 @@ class Life:
     def victim(self, step: Step) -> Placed | None:
         """Return the Pod that `on` and `shard` name now, or None if the cluster has no such Pod.
 
-        `on` is `master`, `replica`, `replica2`, or `same` for the victim of the previous step.
+        `on` is `master`, `replica`, `replica2`, `same` for the victim of the previous step, or `lone` for the
+        member whose zone has the fewest members of the shard.
         """
         role, shard = step.word("on", "master"), step.number("shard") % self.cluster.shards
         if role == "same" and self.last_victim is not None:
@@ -73,7 +74,10 @@ class Life:
         acknowledged = self.clients.journals[shard].acknowledged
         master = self.cluster.master_of(shard) or (acknowledged[-1].member if acknowledged else "")
         pods.sort(key=lambda one: one.address != master)
-        position = {"master": 0, "same": 0, "replica": 1, "replica2": 2}[role]
+        if role == "lone":
+            zones = [self.cluster.zones[one.pod.node] for one in pods]
+            pods.sort(key=lambda one: zones.count(self.cluster.zones[one.pod.node]))
+        position = {"master": 0, "same": 0, "lone": 0, "replica": 1, "replica2": 2}[role]
         if position >= len(pods):
             return None
         self.last_victim = pods[position]

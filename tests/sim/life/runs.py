@@ -25,10 +25,13 @@ from tests.sim.life.steps import KINDS, perform
 STEPS_MAX: Final = 12
 FAULTS_MAX: Final = 7
 # A fault hits a reaction that takes milliseconds, a timeout of seconds, or a state that lasts.
-WAITS_MS: Final = (0, 20, 300, 1_000, 1_000, 2_500, 2_500, 4_000, 4_000, 7_000, 7_000, 15_000, 30_000)
-LAST_WAITS_MS: Final = (300, 4_000, 8_000, 20_000, 20_000)
+WAITS_MS: Final = (0, 20, 300, 1_000, 2_500, 2_500, 4_000, 5_500, 18_000)
+LAST_WAITS_MS: Final = (300, 4_000, 18_000)
 # Further waits of a run are short, which bounds its cost.
-WAITED_MS_MAX: Final = 45_000
+WAITED_MS_MAX: Final = 40_000
+# Every reaction depends on the state of the operator, so many runs begin with one of these steps.
+OPENINGS: Final = ("stop-operator", "stop-operator", "stop-api", "move-leader", "switch-over")
+OPENING_SHARE: Final = 0.3
 # The arguments that shrinking tries to leave out.
 OPTIONAL: Final = ("dataset", "tiebreaker", "durability", "zones", "scope", "only", "at", "for")
 DRAWN: Final = [name for name, kind in KINDS.items() if kind.weight]
@@ -45,37 +48,51 @@ class Outcome:
 
 
 def draw(seed: int) -> list[Step]:
+    """Return the steps of a seed. The first one is `cluster`."""
     random = Random(f"life {seed}")
     layout = draw_layout(random, seed)
-    names = random.sample(DRAWN, random.choice((2, 3, 4, 6, 9, len(DRAWN))))
-    names += random.sample(("kill", "power-off", "isolate", "freeze"), random.choice((0, 1, 1, 2)))
-    forms = random.sample(FORMS, random.choice((1, 1, 2, len(FORMS))))
+    forms = ",".join(random.sample(FORMS, random.choice((1, 1, 1, 2, len(FORMS)))))
     modes = random.choice((["busy"], ["busy"], ["busy", "busy", "idle", "deleting"], ["idle", "deleting"]))
-    steps, faults, waited_ms, mode = [layout.step()], 0, 0, ""
-    count = random.choice((2, 2, 3, 3, 4, 5, 7, 9, STEPS_MAX))
-    for number in range(count):
+    steps, waited_ms, mode = [layout.step()], 0, ""
+    names, repeat_share = _draw_names(random, layout), random.choice((0.0, 0.3, 0.8))
+    for number, name in enumerate(names):
         if (drawn := random.choice(modes)) != mode:
             mode = drawn
-            steps.append(Step("workload", {"mode": mode, "forms": ",".join(forms)}))
-        name = random.choices(names, [KINDS[one].weight for one in names])[0]
-        name = "repair" if faults == FAULTS_MAX else name
-        faults = 0 if name == "repair" else faults + KINDS[name].is_fault
-        steps.append(_draw_step(random, name, layout))
-        waits_ms = WAITS_MS if waited_ms < WAITED_MS_MAX else WAITS_MS[:6]
-        if wait_ms := _vary(random, random.choice(LAST_WAITS_MS if number == count - 1 else waits_ms)):
+            steps.append(Step("workload", {"mode": mode, "forms": forms}))
+        steps.append(_draw_step(random, name, layout, number > 0 and random.random() < repeat_share))
+        waits_ms = (*WAITS_MS, *[KINDS[name].reaction_ms] * 5)
+        if waited_ms > WAITED_MS_MAX or (name in OPENINGS and not number):
+            waits_ms = WAITS_MS[:5]
+        elif number == len(names) - 1:
+            waits_ms = (*LAST_WAITS_MS, KINDS[name].reaction_ms)
+        if wait_ms := _vary(random, random.choice(waits_ms)):
             steps.append(Step("wait", {"for": wait_ms}))
             waited_ms += wait_ms
     return steps
 
 
-def _draw_step(random: Random, name: str, layout: Layout) -> Step:
+def _draw_names(random: Random, layout: Layout) -> list[str]:
+    allowed = [name for name in DRAWN if KINDS[name].applies(layout)]
+    weights = [KINDS[name].weight for name in allowed]
+    swarm = random.choices(allowed, weights, k=random.choice((2, 3, 4, 6, 9, 60)))
+    names = [random.choice(OPENINGS)] if random.random() < OPENING_SHARE else []
+    for _ in range(random.choice((2, 2, 3, 3, 4, 5, 7, 9, STEPS_MAX - 1))):
+        since_repair = " ".join(names).rpartition("repair")[2].split()
+        faults = sum(KINDS[name].is_fault for name in since_repair)
+        names.append("repair" if faults == FAULTS_MAX else random.choice(swarm))
+    return names
+
+
+def _draw_step(random: Random, name: str, layout: Layout, repeats_victim: bool) -> Step:
     arguments: dict[str, str | int] = {}
     for argument, choices in KINDS[name].choices.items():
         if (value := random.choice(choices)) is not None:
             arguments[argument] = _vary(random, int(value)) if argument in DURATIONS else value
     if arguments.get("on") == "replica2" and layout.replicas < 2:
         arguments["on"] = "replica"
-    if "on" in arguments and (shard := random.choice((0, random.randrange(layout.shards)))):
+    if repeats_victim and len(KINDS[name].choices.get("on", ())) > 1:
+        arguments["on"] = "same"
+    elif "on" in arguments and (shard := random.choice((0, random.randrange(layout.shards)))):
         arguments["shard"] = shard
     return Step(name, arguments)
 

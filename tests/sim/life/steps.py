@@ -20,6 +20,7 @@ from testbed.simulator.timed import POINTS
 from tests.sim.kubernetes import GRACE_MS, Placed
 from tests.sim.life.clients import Connection
 from tests.sim.life.disturbances import NEVER, Disturbance, Effect
+from tests.sim.life.layout import Layout
 from tests.sim.life.life import Life
 from tests.sim.life.model import SHAPES
 from tests.sim.life.script import Step
@@ -308,14 +309,17 @@ class Kind:
     choices: Choices = field(default_factory=dict)
     weight: int = 1  # A seed never draws a kind with the weight 0.
     is_fault: bool = True
+    # The time in which the cluster reacts fully. A seed often waits this long before its next step.
+    reaction_ms: int = 8_000
+    applies: Callable[[Layout], bool] = lambda layout: True
 
     @property
     def has_victim(self) -> bool:
         return "on" in self.choices
 
 
-ON: Final[Choices] = {"on": ("master", "master", "master", "replica", "replica", "replica2", "same", "same")}
-LASTING: Final[Choices] = {"for": (None, None, None, 500, 2_000, 5_000, 9_000, 20_000)}
+ON: Final[Choices] = {"on": ("master", "master", "master", "replica", "replica", "replica2")}
+LASTING: Final[Choices] = {"for": (None, None, None, None, 500, 2_000, 5_000, 9_000, 20_000)}
 MACHINES: Final[Choices] = {**ON, "scope": (None, None, "zone"), **LASTING}
 PODS: Final[Choices] = {**ON, "scope": (None, None, None, None, "shard", "all")}
 DIRECTION: Final[Choices] = {"only": (None, None, None, "in", "out")}
@@ -329,11 +333,21 @@ KINDS: Final[dict[str, Kind]] = {
     "isolate": Kind(isolate, {**MACHINES, **DIRECTION}, 4),
     "cut-link": Kind(cut_link, {**MACHINES, **DIRECTION, "peer": (None, None, 1, 2)}, 2),
     "blind-operator": Kind(blind_operator, MACHINES),
-    "lose-packets": Kind(lose_packets, {**ON, "percent": (10, 30, 30), **LASTING}),
+    "lose-packets": Kind(lose_packets, {**ON, "percent": (10, 30, 30), **LASTING}, reaction_ms=22_000),
     "stop-proxy": Kind(partial(on_machines, has_no_proxy=True), {**ON, **LASTING}),
-    "lag": Kind(lag, {"on": ("replica",), "scope": (None, "shard", "shard"), "for": (None, None, 20_000)}, 2),
+    "lag": Kind(
+        lag,
+        {"on": ("replica",), "scope": (None, "shard", "shard"), "for": (None, None, 20_000)},
+        2,
+        reaction_ms=30_000,
+        applies=lambda layout: layout.replicas > 0,
+    ),
     "slow-disk": Kind(
-        partial(on_machines, effect=Effect.MILD, disk="slow"), {**ON, "for": (None, 25_000)}, 2
+        partial(on_machines, effect=Effect.MILD, disk="slow"),
+        {**ON, "for": (None, 25_000)},
+        3,
+        reaction_ms=22_000,
+        applies=lambda layout: layout.persistence == "aof",
     ),
     "stall-disk": Kind(partial(on_machines, disk="stalled"), MACHINES, 2),
     "drift": Kind(drift, {**ON, "percent": (-5, 5)}),
