@@ -5,8 +5,10 @@ import re
 import pytest
 
 from redoubt.resp.replies import OK
+from testbed.simulator.world import World
 from tests.marks import SLOW_MODULE
 from tests.sim.copies import Audited
+from tests.sim.machines import Machines
 from tests.sim.seeds import seeds
 
 pytestmark = SLOW_MODULE
@@ -174,3 +176,46 @@ def test_a_fourth_member_or_degrading_lets_a_synchronous_shard_survive_both_faul
     stage.power_off()
     stage.wait(stage.write, "writes resume", 15_000)
     assert stage.served(stage.primary) == stage.acknowledged
+
+
+class SlowStream(World):
+    """From `since_ms` on, replicas receive their master's stream at half its rate."""
+
+    since_ms = 0
+
+    def _across(self, near, far, event):
+        if self.since_ms and getattr(near.link, "is_replica", False):
+            far.deliver_ms = max(far.deliver_ms, 2 * self.now_ms - self.since_ms)
+        super()._across(near, far, event)
+
+
+def lagging(lag_ms, **spec):
+    stage = Machines(0, 1, 2, "abc", SlowStream(0), topology="Replicated", **spec)
+    stage.world.since_ms = stage.world.now_ms
+    stage.world.run(2 * lag_ms)
+    return stage
+
+
+@pytest.mark.parametrize(("lag_ms", "is_in_sync"), [(3_000, True), (7_000, False)])
+def test_a_replica_that_progresses_is_in_sync_only_while_it_is_close_behind(lag_ms, is_in_sync):
+    stage = lagging(lag_ms)
+    master = stage.master_of(0)
+    status = dict(stage.cluster(master).state.replication.copy_status())
+    assert status["in-sync-replicas"] == 2 * is_in_sync
+    if not is_in_sync:
+        assert stage.client.ask(master, "REDOUBT", "HANDOVER").text.startswith(b"NOREPLICA")
+
+
+@pytest.mark.parametrize(("lag_ms", "is_reported"), [(500, False), (4_000, True)])
+def test_a_promoted_replica_reports_announced_writes_that_were_not_just_in_transit(lag_ms, is_reported):
+    stage = lagging(lag_ms)
+    stage.operator.stop()
+    lost = [stage.machine_of(stage.master_of(0))]
+    stage.isolate(lost)
+    stage.power_off(lost)
+    stage.world.since_ms = 0
+    stage.world.run(8_000)
+    stage.lead()
+    stage.world.run(2_000)
+    assert stage.writers.missing(0)
+    assert stage.loss_is_told(0) == is_reported

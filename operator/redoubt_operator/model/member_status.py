@@ -67,7 +67,8 @@ class MemberStatus:
     diverged: str = ""  # The newest diverged file. An older server reports no other.
     diverged_files: str = ""
     diverged_full: bool = False  # There may be no room for another file.
-    discarded_ms: int = 0  # When this process last gave up writes in a full sync.
+    discarded_ms: int = 0  # When this process last noticed lost writes.
+    discarded_cause: str = ""  # `promotion` if it never had them, and `restart` if its files lacked them.
     discarded_file: str = ""  # The file that has these writes.
     discarded_bytes: int = -1  # Their size. 0 if unknown, and -1 for a server without REDOUBT DISCARD.
     diverged_in_window: str = ""  # The last file, if it has no more than a failover normally leaves behind.

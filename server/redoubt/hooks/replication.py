@@ -206,6 +206,17 @@ class ReplicationHook:
         """Return a replica's reported fitness, or "" if the replica could not catch up in a switchover."""
         return ""
 
+    def may_lose_writes(self) -> bool:
+        """Return whether a failover can lose acknowledged writes. A standby acknowledges none."""
+        return not (self.is_standby or self.synchronous.settings().replicas)
+
+    def is_behind(self, node_id: str) -> bool:
+        """Return whether a replica is linked, but too far behind to be in sync."""
+        return False
+
+    def note_missed_writes(self, size_bytes: int) -> None:
+        """Report that this server becomes a master without writes that its master had announced."""
+
     def last_write_offset(self) -> int:
         """Return the offset at which the last write ends. Pings, expiries and evictions do not count."""
         return 0

@@ -23,6 +23,7 @@ from redoubt.interfaces import Link
 from redoubt.persist.replay.errors import OUT_OF_SYNC_FIELD
 from redoubt.persist.replay.markers import SITE_FIELD, TIMESTAMPS_FIELD, UPSTREAM_FIELD
 from redoubt.persist.replay.origin import origin_in
+from redoubt.replication.diverged import PROMOTION
 from redoubt.replication.failover import Failover
 from redoubt.replication.gates import GATE_DIRECTIVES, refresh_gates
 from redoubt.replication.master import Master
@@ -113,6 +114,7 @@ class Replication(ReplicationHook):
             ("discarded-ms", files.discarded_ms),
             ("discarded-file", files.discarded_file),
             ("discarded-bytes", files.discarded_bytes),
+            ("discarded-cause", files.discarded_cause),
             ("diverged-in-window", files.in_window),
             ("history", self.history_text()),
             ("last-write", self.stream.last_write().text()),
@@ -132,6 +134,12 @@ class Replication(ReplicationHook):
             if peer.node_id == node_id and peer.unsent_bytes() <= SWITCHOVER_BYTES_MAX:
                 return peer.fitness
         return ""
+
+    def is_behind(self, node_id: str) -> bool:
+        return self.master.in_sync.is_behind(node_id)
+
+    def note_missed_writes(self, size_bytes: int) -> None:
+        self.replica.diverged_files.note_loss("", size_bytes, PROMOTION)
 
     def want_timestamps(self) -> None:
         """Turn timestamps on for an archiver. The first timestamp passes the setting on to the replicas."""

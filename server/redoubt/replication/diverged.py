@@ -34,6 +34,9 @@ FIRST_FILE_DIVISOR: Final = 2
 LATER_FILE_DIVISOR: Final = 4
 # How soon REDOUBT STATUS shows that a person has deleted a file.
 SCAN_INTERVAL_MS: Final = 2_000
+# How writes were lost, as REDOUBT STATUS reports it.
+FULL_SYNC: Final = "full-sync"  # This server had them.
+PROMOTION: Final = "promotion"  # This server became a master without them.
 
 
 class DivergedFiles(FileJob):
@@ -46,6 +49,7 @@ class DivergedFiles(FileJob):
         self.discarded_ms = 0
         self.discarded_file = ""
         self.discarded_bytes = 0  # Of the replication stream. 0 if unknown.
+        self.discarded_cause = ""
         self.in_window = ""  # The last file, if its own writes are within the window of loss_window.py.
         self._found: list[str] = []
         self._is_scanning = False
@@ -83,10 +87,10 @@ class DivergedFiles(FileJob):
         self.scan()
         return True
 
-    def note_loss(self, name: str, size_bytes: int = 0) -> None:
+    def note_loss(self, name: str, size_bytes: int = 0, cause: str = FULL_SYNC) -> None:
         """Record that writes leave the dataset. `name` is empty if no file has them."""
         self.discarded_ms, self.discarded_file = self.state.unix_ms(), name
-        self.discarded_bytes = size_bytes
+        self.discarded_bytes, self.discarded_cause = size_bytes, cause
 
     def tick(self, now_ms: int) -> None:
         if self.names and not self._is_scanning and now_ms - self._scanned_ms >= SCAN_INTERVAL_MS:

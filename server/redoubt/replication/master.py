@@ -220,8 +220,8 @@ class Master:
         """Record a replica's applied and fsynced offsets. `durable_offset` is -1 without an AOF."""
         for peer in self.peers:
             if peer.session is session:
-                self.in_sync.acknowledged(peer, offset, self.replication.offset)
                 peer.ack_offset = max(peer.ack_offset, offset)
+                self.in_sync.acknowledged(peer)
                 peer.durable_offset = max(peer.durable_offset, durable_offset)
                 peer.ack_ms = self.state.now_ms
                 if peer.state == SENDING and peer.sync is None:
@@ -280,7 +280,7 @@ class Master:
 
     def tick(self, now_ms: int) -> None:
         """Start and advance full syncs, send keepalives, and drop replicas that time out or lag too far."""
-        self.in_sync.tick(now_ms)
+        self.in_sync.tick(self.replication.offset, now_ms)
         self._begin_due_syncs(now_ms)
         self._begin_observer_syncs()
         self.is_lagging = False

@@ -110,7 +110,7 @@ class Peer:
         self.probe_offset = -1
         self.ack_offset = 0
         self.ack_ms = 0
-        self.unconfirmed_ms = 0  # see `redoubt.replication.in_sync`
+        self.behind_ms = 0  # see `redoubt.replication.in_sync`
         self.fitness = ""  # see `redoubt.cluster.health.sick_master`
         self.capacity_bytes = 0  # see `redoubt.replication.replica_capacity`
         self.durable_offset = -1  # the fsynced offset of the replica's AOF

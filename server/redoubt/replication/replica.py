@@ -104,9 +104,12 @@ class Replica:
         replication, stream = self.replication, self.stream
         # After a crash, the files can end with writes whose replies were never sent.
         was_acknowledged = replication.has_own_writes and stream.written_offset > stream.own_offset
-        is_promised = not (replication.is_standby or replication.synchronous.settings().replicas)
         size_bytes = missing_bytes(self._offered, stream.last_write())
-        if self._verdict is Verdict.LACKS and is_promised and (was_acknowledged or not name):
+        if (
+            self._verdict is Verdict.LACKS
+            and replication.may_lose_writes()
+            and (was_acknowledged or not name)
+        ):
             self.diverged_files.note_loss(name, size_bytes)
         if was_acknowledged:
             is_normal = self.loss_window.covers(stream.history(), self._offered, stream.own_offset)

@@ -108,7 +108,7 @@ def _last_io_s(replication: Replication, link: MasterLink, now_ms: int) -> int:
 
 _REPLICAS: Final = metrics.gauge("redis_connected_slaves", "Number of connected replicas.")
 _IN_SYNC: Final = metrics.gauge(
-    "redoubt_replicas_in_sync", "Replicas that have confirmed the replication stream in the last 5 seconds."
+    "redoubt_replicas_in_sync", "Replicas that are at most 5 seconds behind this master."
 )
 _REPLICA_OFFSET: Final = metrics.gauge(
     "redis_connected_slave_offset_bytes", "Replication offset that a replica has acknowledged."

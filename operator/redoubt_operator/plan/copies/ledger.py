@@ -79,7 +79,7 @@ def record_data_loss(shard: Shard, draft: Draft) -> None:
 
 
 def record_discarded_writes(view: ClusterView, draft: Draft) -> None:
-    """Report each loss that the ledger proves, or that a member has noticed in a full sync."""
+    """Report each loss that the ledger proves, or that a member has noticed."""
     rows = view.seen.status.get("shards") or ()
     reported = {one.get("pod"): one.get("discardedAt") for row in rows for one in row.get("members") or ()}
     for shard in view.shards:
@@ -95,17 +95,24 @@ def record_discarded_writes(view: ClusterView, draft: Draft) -> None:
             draft.discards.append((shard.index, _describe_loss(shard, status, write)))
         for server in shard.servers:
             if server.status and discarded_at(server) not in ("", reported.get(server.pod.name)):
-                file = server.status.discarded_file
-                size_bytes = server.status.discarded_bytes
-                amount = f"{size_bytes:,} bytes of " if size_bytes > 0 else ""
-                text = f"Pod {server.pod.name} had {amount}writes that shard {shard.index} no longer serves."
-                where = f"They are in its file {file}." if file else UNSAVED
-                draft.discards.append((shard.index, f"{text} {where}"))
+                draft.discards.append((shard.index, _describe_discard(shard, server.pod.name, server.status)))
 
 
 def discarded_at(server: Server) -> str:
-    """Return when a member last gave up writes in a full sync, or ""."""
+    """Return when a member last noticed lost writes, or ""."""
     return rfc3339(server.status.discarded_ms / 1000) if server.status and server.status.discarded_ms else ""
+
+
+def _describe_discard(shard: Shard, pod: str, status: MemberStatus) -> str:
+    amount = f"{status.discarded_bytes:,} bytes of " if status.discarded_bytes > 0 else ""
+    if status.discarded_cause == "promotion":
+        return f"Pod {pod} became the master of shard {shard.index} without at least {amount}writes."
+    text = f"Pod {pod} had {amount}writes that shard {shard.index} no longer serves."
+    if status.discarded_file:
+        return f"{text} They are in its file {status.discarded_file}."
+    if status.discarded_cause == "restart":
+        return f"{text} The server restarted before it had saved them."
+    return f"{text} {UNSAVED}"
 
 
 def _describe_loss(shard: Shard, master: MemberStatus, write: Mapping[str, Any]) -> str:

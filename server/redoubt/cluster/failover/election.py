@@ -31,7 +31,7 @@ from redoubt.cluster.bus.transport import Bus
 from redoubt.cluster.failover.claims import SlotClaims
 from redoubt.cluster.failover.guard import PromotionGuard
 from redoubt.cluster.failover.roles import Roles
-from redoubt.cluster.failover.stale_copy import candidate_objection
+from redoubt.cluster.failover.stale_copy import candidate_objection, report_missed_writes
 from redoubt.cluster.failover.voting import Voter
 from redoubt.cluster.failover.witness_lease import WitnessLease
 from redoubt.cluster.model.nodes import NOFAILOVER, ClusterNode
@@ -351,6 +351,7 @@ class Election:
         self.stop()
         # Do not claim slots that the master granted away. See `migration/outcome.py`.
         slots = master.slots & ~topology.granted() if master is not None else 0
+        report_missed_writes(self.state, master)
         self.roles.become_master()
         topology.set_owners(slots, myself)
         self.claims.take_epoch(max(epoch, myself.config_epoch))

@@ -1,6 +1,7 @@
 """Keep a stale replica from winning an election while its master's newer copy can return (managed mode).
 
-Every bus message of a master carries its offset. Two rules use the recent offsets:
+Every bus message of a master carries its offset, which shows how far a replica is behind
+(`redoubt.state.offset_trail`). Two rules use that measure:
 
 - A voter refuses a candidate that lacks what the master had announced well before it failed. The rule applies
   only if the master's AOF can bring those writes back, and not to a cache.
@@ -8,7 +9,8 @@ Every bus message of a master carries its offset. Two rules use the recent offse
   until that master has loaded its files, and steps back if those are newer.
 
 Both waits end by themselves, and a forced failover skips them. The operator makes the actual choice. A
-synchronous shard has its own proof. See docs/decisions/0056.
+replica that is promoted without announced writes reports their loss. A synchronous shard has its own proof.
+See docs/decisions/0056.
 """
 
 from __future__ import annotations
@@ -20,25 +22,19 @@ from redoubt.cluster.wire.messages import Message
 from redoubt.config.safety_timers import BEHIND_MS_MAX, IN_TRANSIT_MS, OPERATOR_MS, RETURN_MS
 from redoubt.state.server import ServerState
 
-# The kept offsets span more than BEHIND_MS_MAX.
-SAMPLE_MS: Final = 500
-SAMPLES_MAX: Final = 16
 PING_BYTES: Final = 14
 
 
 def note_offset(master: ClusterNode, message: Message, now_ms: int) -> None:
     """Record a message of a master. A restarted master claims no slots, and is not synced while it loads."""
-    offsets = master.served_offsets
     if not message.slots:
         if not master.is_synced or not master.returned_ms:
             master.returned_ms = now_ms
         return
     if master.returned_ms or master.served_epoch != message.config_epoch:
-        offsets.clear()
+        master.served_offsets.clear()
     master.returned_ms, master.served_epoch = 0, message.config_epoch
-    if not offsets or now_ms - offsets[-1][0] >= SAMPLE_MS:
-        offsets.append((now_ms, message.offset))
-        del offsets[:-SAMPLES_MAX]
+    master.served_offsets.note(message.offset, now_ms)
 
 
 def revive_link(state: ServerState, master: ClusterNode) -> None:
@@ -46,25 +42,29 @@ def revive_link(state: ServerState, master: ClusterNode) -> None:
 
     After a cut, TCP can wait as long again before it retransmits, and the replica would stay stale meanwhile.
     """
-    if master.returned_ms:
+    if not master.returned_ms and master.served_offsets.lag_ms(state.replication.offset) >= IN_TRANSIT_MS:
+        state.replication.reconnect_if_silent(state.now_ms - BEHIND_MS_MAX)
+
+
+def is_stale(state: ServerState, master: ClusterNode, offset: int) -> bool:
+    """Return whether a replica at this offset was certainly not current when its master was last heard."""
+    return _lag_ms(state, master, offset) > BEHIND_MS_MAX
+
+
+def report_missed_writes(state: ServerState, master: ClusterNode | None) -> None:
+    """Report a loss if this replica, which is about to be promoted, lacks more than the writes in transit."""
+    replication = state.replication
+    if master is None or not replication.is_synced or not replication.may_lose_writes():
         return
-    for at_ms, offset in master.served_offsets:
-        if offset > state.replication.offset and state.now_ms - at_ms >= IN_TRANSIT_MS:
-            state.replication.reconnect_if_silent(state.now_ms - BEHIND_MS_MAX)
-            return
+    if _lag_ms(state, master, replication.offset) >= IN_TRANSIT_MS:
+        replication.note_missed_writes(master.served_offsets.last_offset - replication.offset)
 
 
 def voter_objection(state: ServerState, master: ClusterNode, candidate_offset: int) -> str:
     """Return why a replica at this offset must wait for its failed master, or ""."""
-    offsets = master.served_offsets
-    if not offsets or not _prefers_data(state) or state.config.appendonly != "yes":
-        return ""
-    last_ms, reached = offsets[-1][0], candidate_offset + _ping_bytes(state)
-    if state.now_ms - last_ms >= RETURN_MS:
-        return ""
-    for at_ms, offset in offsets:
-        if offset > reached and last_ms - at_ms >= BEHIND_MS_MAX:
-            return "the candidate is stale, and its master may return with newer data"
+    may_return = state.config.appendonly == "yes" and state.now_ms - master.served_offsets.last_ms < RETURN_MS
+    if may_return and _prefers_data(state) and is_stale(state, master, candidate_offset):
+        return "the candidate is stale, and its master may return with newer data"
     return ""
 
 
@@ -83,13 +83,16 @@ def candidate_objection(state: ServerState, master: ClusterNode) -> str:
 def may_be_stale(state: ServerState, master: ClusterNode) -> bool:
     """Return whether this replica lacks evidence that it has kept up until its master's stream ended."""
     replication, offsets = state.replication, master.served_offsets
-    if not offsets:
+    if offsets.is_empty():
         return False
-    ended_ms = state.now_ms if replication.link_is_up else max(replication.link_down_since_ms, offsets[-1][0])
-    for at_ms, offset in offsets:
-        if offset <= replication.offset and ended_ms - at_ms <= BEHIND_MS_MAX:
-            return False
-    return True
+    ended_ms = (
+        state.now_ms if replication.link_is_up else max(replication.link_down_since_ms, offsets.last_ms)
+    )
+    return ended_ms - offsets.complete_ms(replication.offset) > BEHIND_MS_MAX
+
+
+def _lag_ms(state: ServerState, master: ClusterNode, offset: int) -> int:
+    return master.served_offsets.lag_ms(offset + _ping_bytes(state))
 
 
 def _prefers_data(state: ServerState) -> bool:

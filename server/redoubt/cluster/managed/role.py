@@ -42,6 +42,7 @@ from redoubt.cluster.bus.transport import Bus
 from redoubt.cluster.failover.claims import SlotClaims
 from redoubt.cluster.failover.manual_failover import ManualFailover
 from redoubt.cluster.failover.roles import Roles
+from redoubt.cluster.failover.stale_copy import report_missed_writes
 from redoubt.cluster.managed.confirmation import Confirmation
 from redoubt.cluster.managed.switchover import Switchover, SwitchoverWaiter
 from redoubt.cluster.managed.unsaved_writes import UnsavedWrites
@@ -327,6 +328,7 @@ class ManagedRole:
             return refusal
         if slots:
             self._note_lost_data()
+            report_missed_writes(self.state, myself.master)
         self.roles.become_master()
         if self.topology.voter_ids:
             self.topology.set_voters([], self.topology.voters_version + 1)

@@ -168,8 +168,10 @@ class Switchover(QueryListener):
         if node.node_id in self.tried or (self.wanted_id and node.node_id != self.wanted_id):
             return False
         is_reachable = node.link is not None and node.link.is_connected and not node.is_suspected
-        is_in_sync = node.is_synced or not node.is_redoubt
-        return is_reachable and is_in_sync and not node.is_terminating
+        has_copy = node.is_synced or not node.is_redoubt
+        # Writes stay paused while the replica catches up. Only an exit makes that better than staying.
+        is_worth_waiting = self.exits or not self.state.replication.is_behind(node.node_id)
+        return is_reachable and has_copy and is_worth_waiting and not node.is_terminating
 
     def _try_next(self, now_ms: int) -> bool:
         self._stop()

@@ -13,6 +13,7 @@ from redoubt.cluster.slots import count
 from redoubt.cluster.wire.framing import PacketReader
 from redoubt.cluster.wire.greeting import Greeting
 from redoubt.interfaces import LANE_BUS, Link, LinkOwner
+from redoubt.state.offset_trail import OffsetTrail
 
 # Node flags, with their values on the bus.
 MASTER: Final = 1
@@ -86,9 +87,9 @@ class ClusterNode:
         self.voted_epoch = 0
         self.offset = 0
         self.offset_ms = 0
-        # For `stale_copy.py`: the times and offsets of a serving master's recent messages, their config
-        # epoch, and when that master came back from a restart or was last seen loading.
-        self.served_offsets: list[tuple[int, int]] = []
+        # For `stale_copy.py`: the offsets in a serving master's recent messages, their config epoch, and when
+        # that master came back from a restart or was last seen loading.
+        self.served_offsets = OffsetTrail()
         self.served_epoch = 0
         self.returned_ms = 0
         # Fields from the node's last message.
