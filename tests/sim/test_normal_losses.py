@@ -88,3 +88,22 @@ def test_the_audit_notices_an_invented_loss(monkeypatch):
     stage.run(1_000)
     with pytest.raises(AssertionError, match="no-loss-is-invented"):
         stage.check_reported()
+
+
+@pytest.mark.parametrize("spec", [AOF, CACHE], ids=["aof", "no files"])
+@pytest.mark.parametrize("is_partitioned", [True, False])
+def test_a_master_that_restarts_before_it_rejoins_still_reports_its_last_seconds(spec, is_partitioned):
+    stage = Audited(count=1, topology="Replicated", replicasPerShard=2, **spec)
+    eu = stage.primary
+    master = stage.members(eu)[0]
+    eu.operator.can_write_status = False  # Only the server remembers.
+    if is_partitioned:
+        stage.isolate_member(eu, master)
+    stage.witnessed = stage.write(size=1_000)
+    stage.run(10_000)
+    stage.strike(eu, "kill", [master])
+    eu.operator.can_write_status = True
+    stage.settle()
+    assert eu.condition("DataLost")[0] == str(is_partitioned)
+    assert "InFlight" not in kinds(eu)
+    assert [path for one in stage.members(eu) for path in one.disk if "unreplicated" in path] == []

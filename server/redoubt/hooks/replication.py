@@ -217,6 +217,9 @@ class ReplicationHook:
     def note_missed_writes(self, size_bytes: int) -> None:
         """Report that this server becomes a master without writes that its master had announced."""
 
+    def track_unreplicated_write(self, replica_count: int) -> None:
+        """Keep evidence of the writes that a replica may lack. A serving master calls this each tick."""
+
     def last_write_offset(self) -> int:
         """Return the offset at which the last write ends. Pings, expiries and evictions do not count."""
         return 0

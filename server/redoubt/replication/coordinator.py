@@ -17,6 +17,7 @@ from typing import Final
 
 from redoubt.clients import holds, key_waits
 from redoubt.command_table.gates import GATES_FROZEN
+from redoubt.config.safety_timers import IN_TRANSIT_MS
 from redoubt.data.keyspace.database import Keyspace
 from redoubt.hooks.replication import ChangeListener, ReplicationHook
 from redoubt.interfaces import Link
@@ -140,6 +141,16 @@ class Replication(ReplicationHook):
 
     def note_missed_writes(self, size_bytes: int) -> None:
         self.replica.diverged_files.note_loss("", size_bytes, PROMOTION)
+
+    def track_unreplicated_write(self, replica_count: int) -> None:
+        now_ms, stream = self.state.now_ms, self.stream
+        offset = min(
+            self.replica.loss_window.written_by(now_ms - IN_TRANSIT_MS), stream.acknowledged_offset()
+        )
+        if self.master.acknowledged_count(offset) >= replica_count or not self.may_lose_writes():
+            self.replica.unreplicated_write.forget()
+        elif offset:
+            self.replica.unreplicated_write.keep(stream.history().locate(offset), now_ms)
 
     def want_timestamps(self) -> None:
         """Turn timestamps on for an archiver. The first timestamp passes the setting on to the replicas."""
@@ -380,6 +391,8 @@ class Replication(ReplicationHook):
         """Apply `replicaof`, and in cluster mode scan for diverged datasets."""
         if self.state.config.cluster_enabled:
             self.replica.diverged_files.scan()
+        if self.state.config.await_role:
+            self.replica.unreplicated_write.read()
         host, port = self.state.config.replicaof
         if host:
             self.become_replica(host, port, now_ms)

@@ -36,6 +36,7 @@ LATER_FILE_DIVISOR: Final = 4
 SCAN_INTERVAL_MS: Final = 2_000
 # How writes were lost, as REDOUBT STATUS reports it.
 FULL_SYNC: Final = "full-sync"  # This server had them.
+RESTART: Final = "restart"  # This server had them before it restarted.
 PROMOTION: Final = "promotion"  # This server became a master without them.
 
 

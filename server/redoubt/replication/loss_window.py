@@ -14,7 +14,8 @@ from redoubt.replication.history import History, Point, Verdict
 # A partitioned master stops accepting writes after one node timeout.
 WINDOW_NODE_TIMEOUTS: Final = 2
 SAMPLES_MAX: Final = 1_000  # One for each tick. This shortens the window only for very long node timeouts.
-# Writes from a file or from another master have no times. About this much fits into the buffers of a link.
+# Writes from a file or from another master have no times. They count as in transit only if
+# `unreplicated_write.py` knows no older write, and if they fit into the buffers of a link.
 IN_FLIGHT_BYTES_MAX: Final = 1 << 20
 
 
@@ -34,6 +35,13 @@ class LossWindow:
         self._written_offset = written_offset
         while samples[0][0] < start_ms or len(samples) > SAMPLES_MAX:
             del samples[0]
+
+    def written_by(self, at_ms: int) -> int:
+        """Return the end of the last write before a recent time."""
+        for sampled_ms, offset_before in self._samples:
+            if sampled_ms > at_ms:
+                return offset_before
+        return self._written_offset
 
     def covers(self, own: History, offered: History, own_offset: int) -> bool:
         """Return whether a dataset has every write before the window. Own writes begin at `own_offset`."""

@@ -11,13 +11,14 @@ from redoubt.persist.replay.markers import TIMESTAMPS_FIELD
 from redoubt.persist.replay.origin import origin_in
 from redoubt.replication.backlog import Backlog
 from redoubt.replication.discard import Discard
-from redoubt.replication.diverged import DivergedFiles, DivergedSave
+from redoubt.replication.diverged import RESTART, DivergedFiles, DivergedSave
 from redoubt.replication.gates import refresh_gates
 from redoubt.replication.history import History, Verdict
 from redoubt.replication.loss_window import IN_FLIGHT_BYTES_MAX, LossWindow, missing_bytes
 from redoubt.replication.master import Master
 from redoubt.replication.older_replicas import OlderReplicas
 from redoubt.replication.stream import NO_REPLID
+from redoubt.replication.unreplicated_write import UnreplicatedWrite
 
 
 class Replica:
@@ -37,6 +38,7 @@ class Replica:
         self._verdict = Verdict.UNKNOWN
         self._preserved_write = ""
         self.loss_window = LossWindow()
+        self.unreplicated_write = UnreplicatedWrite(self.state)
         self._offered = History([])
         self.discard = Discard()
         self.failed_commands = 0
@@ -105,24 +107,30 @@ class Replica:
         # After a crash, the files can end with writes whose replies were never sent.
         was_acknowledged = replication.has_own_writes and stream.written_offset > stream.own_offset
         size_bytes = missing_bytes(self._offered, stream.last_write())
-        if (
-            self._verdict is Verdict.LACKS
-            and replication.may_lose_writes()
-            and (was_acknowledged or not name)
-        ):
+        is_lost = self._verdict is Verdict.LACKS and replication.may_lose_writes()
+        lacks_older_write = self.unreplicated_write.is_missing_from(self._offered)
+        self.unreplicated_write.forget()
+        if lacks_older_write or (is_lost and (was_acknowledged or not name)):
             self.diverged_files.note_loss(name, size_bytes)
         if was_acknowledged:
             is_normal = self.loss_window.covers(stream.history(), self._offered, stream.own_offset)
         else:
-            is_normal = 0 < size_bytes <= IN_FLIGHT_BYTES_MAX
+            is_normal = not lacks_older_write and 0 < size_bytes <= IN_FLIGHT_BYTES_MAX
         self.diverged_files.in_window = name if is_normal and not replication.is_standby else ""
         self._preserved_write = stream.last_write().text()
         self.diverged_save = None
         self.is_expendable = True
         replication.has_own_writes = False
 
+    def _report_unsaved_loss(self, offered: History) -> None:
+        """Report writes that neither the new master nor this restarted server's files have."""
+        if self.unreplicated_write.is_missing_from(offered):
+            self.diverged_files.note_loss("", 0, RESTART)
+        self.unreplicated_write.forget()
+
     def full_sync_begins(self) -> None:
         """Record the start of a full sync. This server is not synced until the sync completes."""
+        self._report_unsaved_loss(self._offered)
         self._was_synced = self.replication.is_synced
         self.replication.is_synced = False
         self.replication.is_syncing = True
@@ -173,6 +181,7 @@ class Replica:
 
     def continue_as(self, replid: str, history: History) -> None:
         """Continue the stream after a partial resync, under the master's current replication ID."""
+        self._report_unsaved_loss(history)
         if replid != self.replication.replid:
             # Only the master knows where the previous stream ended, because this replica may lag.
             self.stream.ancestors = history.ancestors() if history.ends else self.stream.history()

@@ -245,6 +245,8 @@ class ManagedRole:
     def _track_unsaved_writes(self) -> None:
         if self.is_assigned and self._is_loaded():
             self.unsaved_writes.tick()
+            if self.topology.myself.is_master:
+                self.state.replication.track_unreplicated_write(len(self.topology.myself.replicas))
 
     def _note_lost_data(self) -> None:
         """Check the loaded data of a future master for lost writes, unless the node has synced since
