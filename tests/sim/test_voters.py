@@ -62,8 +62,8 @@ def test_a_late_failover_request_does_not_depose_the_winner_of_an_election(seed:
     assert shards.client.ask(loser, "REDOUBT", "FAILOVER", dead_id) == stale
     shards.world.run(2_000)
     assert shards.master_of(0) == winner
-    shards.must(loser, "REDOUBT", "FAILOVER", shards.node_id(winner))
-    shards.world.run_until(lambda: shards.master_of(0) == loser, 2_000, "a request that names the master")
+    serving = ErrorReply(b"STALE the master of this replica is serving")
+    assert shards.client.ask(loser, "REDOUBT", "FAILOVER", shards.node_id(winner)) == serving
 
 
 @pytest.mark.parametrize("seed", SEEDS)

@@ -434,3 +434,34 @@ def test_an_election_without_result_is_held_again_soon_where_the_restarted_maste
     master.say(master.message(messages.PING))
     made.talk(600)
     assert {request.current_epoch for request in requests(made.peers[SECOND])} == {4, 5}
+
+
+def test_the_operators_order_is_refused_while_the_master_serves() -> None:
+    made = stage()
+    refusal = ErrorReply(b"STALE the master of this replica is serving")
+    assert made.connect().ask("REDOUBT", "FAILOVER", MASTER) == refusal
+    assert requests(made.peers[SECOND]) == []
+
+
+@pytest.mark.parametrize(("has_returned", "is_promoted"), [(False, True), (True, False)])
+def test_the_operators_order_is_void_once_the_master_serves_again(has_returned: bool, is_promoted: bool) -> None:
+    made = stage()
+    master = made.peers[MASTER]
+    master.die()
+    made.exchange()
+    assert made.connect().ask("REDOUBT", "FAILOVER", MASTER) == SimpleString(b"OK")
+    if has_returned:
+        master.say(master.message(messages.PING))
+    for voter in (SECOND, THIRD):
+        vote(made.peers[voter], 4)
+    assert made.cluster.topology.myself.is_master == is_promoted
+
+
+@pytest.mark.parametrize(("known_epoch", "is_granted"), [(1, True), (0, False)])
+def test_a_serving_master_grants_no_forced_vote_against_an_earlier_term(known_epoch: int, is_granted: bool) -> None:
+    made = stage(of_the_master(FILE))
+    candidate = made.peers[ME]
+    request = candidate.message(messages.AUTH_REQUEST)
+    request.current_epoch, request.config_epoch, request.mflags = 4, known_epoch, messages.FORCE_ACK
+    candidate.say(request)
+    assert (messages.AUTH_ACK in candidate.got_kinds()) == is_granted

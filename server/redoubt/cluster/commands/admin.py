@@ -403,6 +403,11 @@ def replicate(ctx: Session, argv: list[bytes]) -> Reply:
     summary="Promote this replica with a manual failover.",
 )
 def failover(ctx: Session, argv: list[bytes]) -> Reply:
+    return start_failover(ctx, argv, presumes_failure=False)
+
+
+def start_failover(ctx: Session, argv: list[bytes], presumes_failure: bool) -> Reply:
+    """Run CLUSTER FAILOVER. `ManualFailover.force` explains `presumes_failure`."""
     if ctx.is_master_link:
         return OK  # A Valkey master that shuts down names one Valkey replica, with REPLICAID.
     cluster = cluster_of(ctx)
@@ -429,7 +434,7 @@ def failover(ctx: Session, argv: list[bytes]) -> Reply:
             return refusal
         cluster.manual_failover.take_over()
     elif way == b"FORCE":
-        cluster.manual_failover.force(ctx.state.now_ms)
+        cluster.manual_failover.force(ctx.state.now_ms, presumes_failure)
     else:
         cluster.manual_failover.begin(ctx.state.now_ms)
     cluster.settle(ctx.state.now_ms)

@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Final
 from redoubt.access.member_trust import EVERY_ADDRESS
 from redoubt.clients import user_limits
 from redoubt.cluster.cluster import Cluster
-from redoubt.cluster.commands.admin import CHANGES, failover
+from redoubt.cluster.commands.admin import CHANGES, start_failover
 from redoubt.cluster.commands.inspection import cluster_of, node_named
 from redoubt.cluster.failover.stale_copy import is_stale, may_be_stale
 from redoubt.cluster.managed.bootstrap_marker import bootstrap_marker
@@ -382,17 +382,19 @@ def notify(ctx: Session, argv: list[bytes]) -> Reply:
     memory=Memory.BOUNDED,
     since="7.2.0",
     complexity="O(1)",
-    summary="Force a failover if this replica's master is still the given node.",
+    summary="Force a failover if this replica's master is still the given node, and does not serve.",
 )
 def conditional_failover(ctx: Session, argv: list[bytes]) -> Reply:
-    """Refuse a late request, which would depose an election's winner and discard the winner's writes."""
+    """Refuse a late request, which would depose a serving master and discard its last writes."""
     cluster = _managed_cluster(ctx)
     if len(argv) != (5 if _breaks_tie(cluster, argv[3:]) else 3):
         raise CommandError(SYNTAX_ERROR)
     master = cluster.topology.myself.master
     if master is not None and master.node_id.encode() != argv[2]:
         raise CommandError(b"STALE the master of this replica is now node %b" % master.node_id.encode())
-    return failover(ctx, [b"CLUSTER", b"FAILOVER", b"FORCE"])
+    if cluster.manual_failover.is_master_serving(ctx.state.now_ms):
+        raise CommandError(b"STALE the master of this replica is serving")
+    return start_failover(ctx, [b"CLUSTER", b"FAILOVER", b"FORCE"], presumes_failure=True)
 
 
 @command(

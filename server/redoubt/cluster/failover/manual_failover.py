@@ -69,6 +69,8 @@ class ManualFailover:
         # The config epoch of the last master that has sent an order, and whether it has sent several.
         self._ordered_epoch = -1
         self._is_repeated = False
+        # The operator has forced this failover because the master was down or fenced.
+        self._presumes_failure = False
 
     @property
     def is_in_progress(self) -> bool:
@@ -90,10 +92,21 @@ class ManualFailover:
         if master is not None:
             self.bus.send_to(master, self.bus.header(messages.MFSTART), now_ms)
 
-    def force(self, now_ms: int) -> None:
-        """Request votes without the master's help (FORCE), joining any running election."""
+    def force(self, now_ms: int, presumes_failure: bool) -> None:
+        """Request votes without the master's help (FORCE), joining any running election.
+
+        An order that presumes the master's failure is void as soon as that master serves again.
+        """
         self._start(now_ms)
+        self._presumes_failure = presumes_failure
         self._ask(now_ms)
+
+    def is_master_serving(self, now_ms: int) -> bool:
+        """Return whether this replica has just heard its master, and knows of no failure."""
+        master = self.topology.myself.master
+        if master is None or master.is_failed or self.election.lease.excludes(master):
+            return False
+        return self.election.voter.is_reachable(master, now_ms)
 
     def take_over(self) -> None:
         """Take the slots under a new epoch without a vote (TAKEOVER)."""
@@ -120,7 +133,14 @@ class ManualFailover:
     def heard_master(self, message: Message, now_ms: int) -> None:
         """Read the final offset, or an order to take over, from the master's header."""
         master = self.topology.myself.master
-        if not message.mflags & messages.MASTER_PAUSED or master is None:
+        if master is None:
+            return
+        is_serving = message.slots != 0 and not message.master_id and not self.election.lease.excludes(master)
+        if self._presumes_failure and is_serving:
+            log.warning("Abandoning the forced failover, because the master serves again.")
+            self.cancel()
+            self.election.stop()  # Votes for the void order may still be on their way.
+        if not message.mflags & messages.MASTER_PAUSED:
             return
         is_order = message.is_redoubt and message.mark_flags & messages.MARK_SUCCEED != 0
         if is_order:
@@ -229,5 +249,4 @@ class ManualFailover:
         self.final_offset = -1
         self.ordered_ms = 0
         self.bus.is_paused_for_failover = False
-        if self.election.is_forced:
-            self.election.is_forced = False
+        self.election.is_forced = self._presumes_failure = False

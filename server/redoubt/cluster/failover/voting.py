@@ -98,7 +98,7 @@ class Voter:
             self.refusal = "the candidate's master has not failed"
             self._pending[master.node_id] = PendingRequest(candidate.node_id, message, now_ms)
             return
-        if self._is_reachable(master, now_ms) and not message.mflags & messages.FORCE_ACK:
+        if self.is_reachable(master, now_ms) and not message.mflags & messages.FORCE_ACK:
             self.refusal = "the candidate's master is still reachable"
             self._pending[master.node_id] = PendingRequest(candidate.node_id, message, now_ms)
             return
@@ -114,7 +114,7 @@ class Voter:
 
     def is_bound(self, master: ClusterNode, now_ms: int) -> bool:
         """Return whether this node is a voter that must not vote against a still reachable master."""
-        return self.topology.is_voter(self.topology.myself) and self._is_reachable(master, now_ms)
+        return self.topology.is_voter(self.topology.myself) and self.is_reachable(master, now_ms)
 
     def vote_for_myself(self, now_ms: int) -> bool:
         """Vote for this node in the epoch that it just started. Return False if it is not a voter."""
@@ -152,7 +152,7 @@ class Voter:
             and candidate.node_id == self._candidate_id
         )
 
-    def _is_reachable(self, master: ClusterNode, now_ms: int) -> bool:
+    def is_reachable(self, master: ClusterNode, now_ms: int) -> bool:
         """Return whether a master was heard recently enough to rely on this node's confirmation."""
         lease_ms = majority_lease_ms(self.state.config.cluster_node_timeout)
         return not master.is_gone and now_ms - master.heard_ms < lease_ms
@@ -175,6 +175,8 @@ class Voter:
         if now_ms - master.voted_ms < self._pause_ms(candidate, master, message) and master.voted_ms:
             return "recently voted for a replica of the same master"
         is_forced = message.mflags & messages.FORCE_ACK
+        if not master.is_failed and master.config_epoch > message.config_epoch:
+            return "the candidate's master has claimed its slots again"
         if not is_forced and self._has_newer_data(master, message):
             return "this node has newer data than the candidate"
         is_new = self.master_since_ms > 0 and now_ms - self.master_since_ms < ELECTION_MS

@@ -86,4 +86,4 @@ class Requests:
         master, failover = self.topology.myself.master, self.manual_failover
         is_willing = not self.state.config.cluster_replica_no_failover and not failover.is_in_progress
         if is_willing and master is not None and master.node_id == master_id:
-            failover.force(self.state.now_ms)
+            failover.force(self.state.now_ms, presumes_failure=False)
