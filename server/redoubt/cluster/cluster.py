@@ -197,14 +197,14 @@ class Cluster(ClusterRouter):
         stall.
         """
         if not self.is_cluster_mode:
-            if self.standalone_clients.is_steady and self.state.now_ms <= self.gate.deadline_ms:
+            if self.standalone_clients.is_steady and self.gate.is_open_to(ctx):
                 return None
             return self.standalone_clients.refusal(ctx, flags_of(ctx, row, argv), argv)
         if ctx.is_redirected:
             refusal: Reply = self.redirect_port.refusal(ctx, row, argv)
         else:
             refusal = self.routing.refusal(ctx, row, argv)
-        if refusal is not None or self.state.now_ms <= self.gate.deadline_ms:
+        if refusal is not None or self.gate.is_open_to(ctx):
             return refusal
         return self._refusal_of_late_command(ctx, flags_of(ctx, row, argv), argv)
 

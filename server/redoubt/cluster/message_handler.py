@@ -52,8 +52,8 @@ class MessageHandler(BusHandler):
         if was_alive and not node.flags & (NOADDR | HANDSHAKE):
             self.cluster.gossip.dial(node, now_ms)
 
-    def refused(self, node: ClusterNode, now_ms: int) -> None:
-        self.cluster.lease.refused(node, now_ms)
+    def refused(self, node: ClusterNode, dialed_ms: int, now_ms: int) -> None:
+        self.cluster.lease.refused(node, dialed_ms, now_ms)
         self.cluster.failures.refused(node, now_ms)
         self.cluster.voter.connection_refused(node, now_ms)
 

@@ -444,7 +444,9 @@ def test_the_operators_order_is_refused_while_the_master_serves() -> None:
 
 
 @pytest.mark.parametrize(("has_returned", "is_promoted"), [(False, True), (True, False)])
-def test_the_operators_order_is_void_once_the_master_serves_again(has_returned: bool, is_promoted: bool) -> None:
+def test_the_operators_order_is_void_once_the_master_serves_again(
+    has_returned: bool, is_promoted: bool
+) -> None:
     made = stage()
     master = made.peers[MASTER]
     master.die()
@@ -458,7 +460,9 @@ def test_the_operators_order_is_void_once_the_master_serves_again(has_returned: 
 
 
 @pytest.mark.parametrize(("known_epoch", "is_granted"), [(1, True), (0, False)])
-def test_a_serving_master_grants_no_forced_vote_against_an_earlier_term(known_epoch: int, is_granted: bool) -> None:
+def test_a_serving_master_grants_no_forced_vote_against_an_earlier_term(
+    known_epoch: int, is_granted: bool
+) -> None:
     made = stage(of_the_master(FILE))
     candidate = made.peers[ME]
     request = candidate.message(messages.AUTH_REQUEST)

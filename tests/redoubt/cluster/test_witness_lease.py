@@ -104,3 +104,45 @@ def test_an_outdated_or_malformed_command_changes_nothing(arguments: str, error:
     stage = armed()
     assert send(stage, arguments).startswith(error)
     assert stage.cluster.topology.witnesses.node_ids == [PEER]
+
+
+def without_witness() -> Stage:
+    """Return a master whose witness has closed its links and refused a connection a while ago."""
+    stage = armed()
+    stage.peers[PEER].die()
+    stage.talk(2 * WITNESS_LEASE_MS)
+    stage.now_ms += 1
+    return stage
+
+
+def test_after_an_exit_a_new_client_writes_as_soon_as_the_witness_has_refused_again() -> None:
+    stage = without_witness()
+    client = stage.connect()
+    assert client.send(b"SET key 1\r\n") == b""
+    stage.exchange()
+    assert client.received == b"+OK\r\n"
+    stage.now_ms += 1
+    assert client.send(b"SET key 2\r\n") == b"+OK\r\n"
+
+
+@pytest.mark.parametrize(("mark_flags", "reply"), [(0, b"+OK\r\n"), (messages.MARK_STALE_CLAIM, b"")])
+def test_a_mesh_proxy_that_dies_and_returns_proves_no_exit(mark_flags: int, reply: bytes) -> None:
+    stage = without_witness()
+    peer = stage.peers[PEER]
+    peer.listens = True
+    peer.mark_flags |= mark_flags
+    client = stage.connect()
+    assert client.send(b"SET key 1\r\n") == b""
+    stage.talk(1_000)
+    assert client.received == reply
+
+
+def test_an_announced_exit_releases_new_clients_too() -> None:
+    stage = armed()
+    peer = stage.peers[PEER]
+    peer.mark_flags |= messages.MARK_TERMINATING
+    peer.say(peer.message(messages.PING))
+    peer.die()
+    stage.talk(2 * WITNESS_LEASE_MS)
+    stage.now_ms += 1
+    assert stage.connect().send(b"SET key 1\r\n") == b"+OK\r\n"

@@ -57,7 +57,7 @@ class BusHandler:
         """Handle a closed outbound link. `was_alive` means that the node had answered on the link."""
         raise AssertionError
 
-    def refused(self, node: ClusterNode, now_ms: int) -> None:
+    def refused(self, node: ClusterNode, dialed_ms: int, now_ms: int) -> None:
         """Handle a refused connection, which means that no process listens at the address."""
         raise AssertionError
 
@@ -280,7 +280,7 @@ class Bus(LinkOwner):
         link.node = None
         node.link = None
         if is_refused:
-            self.handler.refused(node, now_ms)
+            self.handler.refused(node, link.created_ms, now_ms)
         self.handler.settle(now_ms)
 
     def received(self, link: Link, data: bytes, now_ms: int) -> None:

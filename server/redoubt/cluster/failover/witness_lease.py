@@ -4,6 +4,10 @@ A node's witnesses are the members in other failure domains. A PONG without MARK
 renews the lease. A master needs the lease to accept writes (`write_gate.py`), and a replica needs a recent
 renewal to stand for election. A node without running witnesses needs no lease.
 
+A witness has exited if it says so, or if it closes its link and then refuses connections. The local proxy of
+a service mesh looks the same when it dies, but then closes the clients' connections too. A refusal therefore
+releases only the connections that were open before it.
+
 As a witness, this node confirms nothing to an excluded node, and reports when that node's lease has ended.
 
 docs/decisions/0055-kubernetes-breaks-ties.md gives the rules and their reasons.
@@ -11,6 +15,7 @@ docs/decisions/0055-kubernetes-breaks-ties.md gives the rules and their reasons.
 
 from __future__ import annotations
 
+from redoubt.clients import pauses
 from redoubt.cluster.bus.config_file import ConfigFile
 from redoubt.cluster.bus.gossip import Gossip
 from redoubt.cluster.model.nodes import FAILED, ClusterNode
@@ -38,12 +43,15 @@ class WitnessLease:
         self._absent_ms = now_ms  # when peers could last take this node for exited
         self._needed_ms = 0  # when a witness last returned after all had exited
         self._asked_ms = 0
+        # A client that has connected after this time may not write yet.
+        self.covers_clients_until_ms = FOREVER_MS
 
     def configure(self, witnesses: Witnesses) -> None:
         """Replace the lists. They are durable before the reply leaves."""
         self.topology.witnesses = witnesses
         self._asked_ms = 0
         self.file.mark(is_urgent=True)
+        self._cover_clients()
 
     def waive(self) -> None:
         """Serve without a lease until the operator sends the witnesses again."""
@@ -74,6 +82,7 @@ class WitnessLease:
         """Renew the lease if gossip has not. `is_present` is False while this node starts or shuts down."""
         if not is_present:
             self._absent_ms = now_ms
+        self._cover_clients()
         if not self.topology.witnesses.node_ids or now_ms - self._asked_ms < REPEAT_MS:
             return
         is_due = now_ms - self._renewed_ms() > RENEW_MS
@@ -82,29 +91,55 @@ class WitnessLease:
                 self._asked_ms = now_ms
                 self.gossip.ping(node, now_ms)
 
-    def refused(self, node: ClusterNode, now_ms: int) -> None:
+    def refused(self, node: ClusterNode, dialed_ms: int, now_ms: int) -> None:
         """Note an exit. A refusal alone could come from a firewall."""
         if node.has_hung_up:
-            self._note_exit(node, now_ms)
+            self._note_exit(node, dialed_ms, now_ms)
 
     def heard(self, node: ClusterNode, message: Message, now_ms: int) -> None:
         """Note an exit or a return. A yielding master flags itself FAIL and has not returned yet."""
         if node.is_terminating or message.flags & FAILED:
-            self._note_exit(node, now_ms)
+            self._note_exit(node, FOREVER_MS, now_ms)
         else:
             self.note_return(node, now_ms)
 
-    def _note_exit(self, node: ClusterNode, now_ms: int) -> None:
+    def _note_exit(self, node: ClusterNode, covers_until_ms: int, now_ms: int) -> None:
         # After the end of the lease, the witness may have attested the fence before it exited.
         if node.exited_ms or now_ms <= self.end_ms():
             node.exited_ms = now_ms
+            node.exit_covers_until_ms = max(node.exit_covers_until_ms, covers_until_ms)
+            self._cover_clients()
 
     def note_return(self, node: ClusterNode, now_ms: int) -> None:
-        """Depend on a node again. Call this before answering the node."""
+        """Depend on a node again. Call this before answering the node.
+
+        Only a new process grants a new lease. After mere refusals, the old one may have attested a fence.
+        """
         if node.exited_ms:
-            if node.node_id in self.topology.witnesses.node_ids and not self.topology.running_witnesses():
+            is_new = (
+                node.exit_covers_until_ms == FOREVER_MS and node.node_id in self.topology.witnesses.node_ids
+            )
+            if is_new and not self.topology.running_witnesses():
                 self._needed_ms = now_ms
-            node.exited_ms = 0
+            node.exited_ms = node.exit_covers_until_ms = 0
+            self._cover_clients()
+
+    def check_exits(self, now_ms: int) -> None:
+        """Dial the exited witnesses at once, because a new client waits for their refusals."""
+        for node in self.topology.known_witnesses():
+            if node.link is None:
+                self.gossip.dial(node, now_ms)
+
+    def _cover_clients(self) -> None:
+        until_ms = FOREVER_MS
+        if self.topology.witnesses.node_ids and not self.topology.running_witnesses():
+            until_ms = min(
+                [until_ms, *[node.exit_covers_until_ms for node in self.topology.known_witnesses()]]
+            )
+        has_advanced = until_ms > self.covers_clients_until_ms
+        self.covers_clients_until_ms = until_ms
+        if has_advanced:
+            pauses.retry_postponed(self.gossip.state)
 
     # As a witness.
 

@@ -73,11 +73,21 @@ class WriteGate:
 
     # The two checks.
 
+    def is_open_to(self, ctx: Session) -> bool:
+        """Return whether a client may write now. If not, `stops` decides about its command."""
+        return self.state.now_ms <= self.deadline_ms and ctx.created_ms <= self.lease.covers_clients_until_ms
+
     def stops(self, ctx: Session, flags: int) -> bool:
         """Return whether a command must wait. A blocked command stays blocked, because of the pause."""
         if not flags & (WRITE | MAY_REPLICATE) or ctx.is_atomic:
             return False
-        return self.close_if_expired(self.state.now_ms) and not ctx.is_blocked
+        is_closed = self.close_if_expired(self.state.now_ms)
+        if is_closed or ctx.is_blocked:
+            return not ctx.is_blocked
+        if ctx.created_ms <= self.lease.covers_clients_until_ms or not self.is_needed():
+            return False
+        self.lease.check_exits(self.state.now_ms)
+        return True
 
     def check_replies(self, now_ms: int) -> None:
         """Hold the replies to writes that have reached the replicas' links after the deadline.

@@ -154,10 +154,12 @@ class Topology:
         self.voters_version = version
         self.version += 1
 
+    def known_witnesses(self) -> list[ClusterNode]:
+        return [self.nodes[node_id] for node_id in self.witnesses.node_ids if node_id in self.nodes]
+
     def running_witnesses(self) -> list[ClusterNode]:
         """Return this node's witnesses, without those that are forgotten or have exited."""
-        known = [self.nodes[node_id] for node_id in self.witnesses.node_ids if node_id in self.nodes]
-        return [node for node in known if not node.exited_ms]
+        return [node for node in self.known_witnesses() if not node.exited_ms]
 
     def config_epoch_max(self) -> int:
         """Return the highest epoch that this node has seen."""
