@@ -124,6 +124,7 @@ class Heartbeat:
 
 
 def is_config_write(effect: Effect) -> bool:
+    """Return whether an effect writes nodes.conf."""
     return isinstance(effect, SaveFile) and isinstance(effect.job, ConfigFile)
 
 
