@@ -140,6 +140,7 @@ nav:
           - development/realnode.md
           - development/releases.md
       - Design:
+          - development/failover.md
           - development/performance.md
           - development/benchmarks.md
           - development/resource-control.md
