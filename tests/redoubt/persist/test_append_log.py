@@ -465,3 +465,17 @@ def test_a_replica_connects_only_after_loading_its_aof():
     assert [effect.port for effect in made.dials] == []
     made.advance(200)
     assert [effect.port for effect in made.dials] == [7000]
+
+
+def test_the_replication_offset_of_a_torn_file_ends_with_its_last_whole_unit():
+    """A partial resync continues at that offset. From inside a transaction, it would skip the first half."""
+    made = server()
+    client = made.connect()
+    client.ask("SET", "before", "1")
+    offset, size_bytes = made.node.state.replication.offset, len(increment(made))
+    client.pipeline("MULTI", "SET first 1", "SET second 1", "EXEC")
+    path, whole = f"{DIRECTORY}/appendonly.aof.1.incr.aof", increment(made)
+    for end in range(size_bytes, len(whole)):
+        again = server(files=made.files | {path: whole[:end]})
+        assert (again.node.state.replication.offset, again.connect().ask("DBSIZE")) == (offset, 1)
+    assert restarted(made).node.state.replication.offset == made.node.state.replication.offset

@@ -102,6 +102,7 @@ class AofLoader(FileJob):
         self._path = ""
         self._fields: dict[bytes, bytes] = {}
         self._offset = -1  # the replication offset, or -1 if unknown
+        self._unit_offset = -1  # the offset before the last command or transaction
         self._written_offset = -1
         self._commands: CommandFile | None = None
         self._snapshot: RdbReader | None = None
@@ -272,6 +273,8 @@ class AofLoader(FileJob):
                 f"the end of the file, {tail_bytes} bytes later. You can make a backup of your AOF file and "
                 f"run redis-check-aof --fix on {what}, or set aof-load-truncated to yes and start again",
             )
+        if file.is_in_transaction():  # A partial resync must bring the whole transaction again.
+            self._offset = self._unit_offset
         log.warning("!!! Warning: short read while loading the AOF file %s !!!", self._path)
         log.warning("AOF loaded anyway because aof-load-truncated is enabled: %d bytes cut off", tail_bytes)
 
@@ -313,8 +316,10 @@ class AofLoader(FileJob):
         elif name := site_field(ping):
             self._fields[name] = ping[1][len(name) + 1 :]
 
-    def count(self, size_bytes: int) -> None:
+    def count(self, size_bytes: int, is_in_transaction: bool) -> None:
         """Advance the replication offset."""
+        if not is_in_transaction:
+            self._unit_offset = self._offset
         if self._offset >= 0:
             self._offset += size_bytes
 
@@ -401,6 +406,9 @@ class CommandFile:
         """Return whether the input ends after a complete command or transaction."""
         return self.valid_bytes == self.read_bytes
 
+    def is_in_transaction(self) -> bool:
+        return self._transaction is not None
+
     def take(self, data: bytes) -> None:
         """Run the complete commands in the input. Raise CorruptFile on invalid data."""
         self._drop_replayed_input()
@@ -424,7 +432,7 @@ class CommandFile:
                     self.load.take_annotation(b" ".join(argv))
                     self.session.semantics_version = self.load.origin()
                 else:
-                    self.load.count(size_bytes)
+                    self.load.count(size_bytes, self.is_in_transaction())
                     # The check above covers the input. The data of one chunk can be many times as large.
                     self._make_room(size_bytes)
                     self._run(argv)
