@@ -46,7 +46,7 @@ from redoubt_operator.plan.durability.override import handle_override_request, w
 from redoubt_operator.plan.durability.settings import reconcile_durability
 from redoubt_operator.plan.failover.earlier_leaders import lock_out_earlier_leaders
 from redoubt_operator.plan.failover.evidence import exporters
-from redoubt_operator.plan.failover.fenced import release_from_fenced_voters, without_deposed_masters
+from redoubt_operator.plan.failover.fenced import without_deposed_masters
 from redoubt_operator.plan.failover.promotion import promote
 from redoubt_operator.plan.failover.sick_master import report_sick_master
 from redoubt_operator.plan.failover.switchover import handle_switchover_request
@@ -272,7 +272,6 @@ def _repair_shard(
         record_data_loss(shard, draft)
         assign_replicas(view, shard, shard.master, draft)
         reconcile_voters(spec, view, shard, draft)
-        release_from_fenced_voters(view, shard, draft)
         leave_failed_disk(view, shard, draft)
     elif exporter := next(filter(has_proof, exporters(shard)), None):
         draft.requeue(WAITING_S)

@@ -108,13 +108,7 @@ class Server:
 
     @property
     def is_serving_master(self) -> bool:
-        status = self.status
-        return (
-            status is not None
-            and status.phase is Phase.ASSIGNED
-            and status.role is Role.MASTER
-            and status.slots > 0
-        )
+        return self.status is not None and self.status.is_serving
 
     @property
     def is_idle_master(self) -> bool:

@@ -1,4 +1,4 @@
-"""Act on the recorded exclusions: prove that a master has stopped writing, and continue without it.
+"""Prove from the recorded exclusions that a member has stopped writing.
 
 Everything here reads the record from the observed status, and never the record that this plan will write.
 """
@@ -6,13 +6,9 @@ Everything here reads the record from the observed status, and never the record 
 from dataclasses import replace
 from typing import Final
 
-from redoubt_operator.model.actions import NameVoters
 from redoubt_operator.model.observation import Member, Observation, Phase, Unknown
 from redoubt_operator.model.tie_breaker import Entry, Record, State, read_record
-from redoubt_operator.plan.core.draft import Draft, target
 from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Shard
-from redoubt_operator.plan.failover.evidence import able_voters
-from redoubt_operator.plan.failover.quorum import votes_missing
 
 DEPOSED: Final = "the tie-breaker has excluded this master"
 
@@ -78,19 +74,3 @@ def _is_fenced(view: ClusterView, record: Record, server: Server) -> bool:
     if entry is None or entry.is_returning or entry.pod_uid != server.pod.uid:
         return False
     return fence_state(view, record, entry) is State.FENCED
-
-
-def release_from_fenced_voters(view: ClusterView, shard: Shard, draft: Draft) -> None:
-    """Clear the voter list of a master whose majority is fenced. The master goes last, as in voters.py."""
-    master = shard.master
-    if master is None or master.status is None or not master.status.voter_ids:
-        return
-    if master.node_id in read_record(view.seen.status).excluded_ids or not is_rest_fenced(view, shard):
-        return
-    if not votes_missing(view, able_voters(view, counts_unreachable=True)):
-        return
-    because = f"Pod {master.pod.name} continues without a majority, because the other voters are fenced."
-    versions = master.status.voters_version + 1, view.seen.lease_transitions
-    for server in sorted(shard.servers, key=lambda one: one is master):
-        if server.status is not None:
-            draft.do(NameVoters(target(server), *versions, (), because, shard.index))

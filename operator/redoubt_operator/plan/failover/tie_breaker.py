@@ -25,7 +25,6 @@ from redoubt_operator.plan.failover.quorum import VOTERS_MIN, voters
 from redoubt_operator.resource.spec import ClusterSpec
 
 MEMBERS_MAX: Final = 100  # The server's FEW_NODES. In a larger cluster, members do not ping all their peers.
-DOMAINS_MIN: Final = 3  # With fewer, a replica loses all its witnesses with its master's domain.
 WATCHING_S: Final = 0.2  # While a fault is new, the decision depends on its age.
 
 
@@ -51,7 +50,7 @@ def tie_breaker_note(spec: ClusterSpec, view: ClusterView) -> str:
     entries = read_record(view.seen.status).entries
     domains = sorted({one.domain for one in entries})
     is_whole = len(entries) >= spec.shards * spec.members_per_shard  # A restarting member is not listed.
-    if not is_whole or len(domains) != DOMAINS_MIN - 1 or len(voters(view)) < VOTERS_MIN:
+    if not is_whole or len(domains) != 2 or len(voters(view)) < VOTERS_MIN:
         return ""
     return (
         f"The members run in only two failure domains, {domains[0]} and {domains[1]}. If one is lost, a "

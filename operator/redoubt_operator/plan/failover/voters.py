@@ -12,8 +12,11 @@ The server side is REDOUBT VOTERS (docs/development/protocol-extensions.md).
 """
 
 from redoubt_operator.model.actions import NameVoters
+from redoubt_operator.model.tie_breaker import read_record
 from redoubt_operator.plan.core.draft import Draft, target
 from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Shard
+from redoubt_operator.plan.failover.evidence import able_voters
+from redoubt_operator.plan.failover.fenced import is_rest_fenced
 from redoubt_operator.plan.failover.quorum import VOTERS_MIN, votes_missing
 from redoubt_operator.resource.spec import ClusterSpec
 from redoubt_operator.resource.topology import Topology
@@ -71,12 +74,21 @@ def _why_outdated(
         return f"{len(gone)} of {len(listed)} voters no longer exist."
     if any(one.status is not None and one.status.voters_version < 0 for one in present.values()):
         return "A member runs an older server version that cannot vote."
+    if _has_fenced_rest(view, shard, master) and votes_missing(
+        view, able_voters(view, counts_unreachable=True)
+    ):
+        return f"Pod {master.pod.name} continues without a majority, because the other voters are fenced."
     heard = [node_id for node_id in listed if present[node_id].state is ServerState.REACHABLE]
     if votes_missing(view, heard) and master.status is not None and not master.status.cluster_ok:
         return f"{len(listed) - len(heard)} of {len(listed)} voters are down, so the master rejects writes."
     if is_whole and {one.node_id for one in shard.servers} != set(listed):
         return "The members no longer match the voter list."
     return ""
+
+
+def _has_fenced_rest(view: ClusterView, shard: Shard, master: Server) -> bool:
+    """Return whether the master continues, and every member that it may have lost is fenced."""
+    return master.node_id not in read_record(view.seen.status).excluded_ids and is_rest_fenced(view, shard)
 
 
 def _has_its_id(server: Server) -> bool:
@@ -103,9 +115,9 @@ def _is_fully_healthy(spec: ClusterSpec, view: ClusterView, shard: Shard, master
 def _clear_voters(
     view: ClusterView, shard: Shard, master: Server, version: int, because: str, draft: Draft
 ) -> None:
-    """Clear the list on every member, the master last. Wait while any other member is unreachable."""
+    """Clear the list on every member, the master last. Wait while an unreachable member can write."""
     others = [one for one in shard.servers if one is not master]
-    if any(one.state is ServerState.UNREACHABLE for one in others):
+    if shard.unreachable and not _has_fenced_rest(view, shard, master):
         return
     for server in (*others, master):
         if server.status is not None and server.status.voters_version >= 0:

@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from redoubt_operator.model.actions import AssignMaster, ForceFailover, NameVoters
+from redoubt_operator.model.tie_breaker import Entry, Record, State, format_record
 from tests.redoubt_operator.views import kinds, look, rounds
 from tests.redoubt_operator.world import World, running
 
@@ -58,6 +59,20 @@ def test_an_unreachable_voter_keeps_the_voter_list_unchanged() -> None:
     world.hosts["demo-0-2"].is_silent = True
     world.delete("demo-0-1", is_forced=True)
     assert told(world) == []
+
+
+@pytest.mark.parametrize(("state", "is_cleared"), [(State.FENCED, True), (State.EXCLUDED, False)])
+def test_an_interrupted_clearing_continues_only_if_the_lost_majority_is_fenced(state, is_cleared) -> None:
+    world = running({**THREE, "replicasPerShard": 4})
+    lost = [world.hosts[f"demo-0-{serial}"] for serial in (2, 3, 4)]
+    for host in lost:
+        host.is_silent = True
+    entries = tuple(Entry(one.disk.node_id, one.pod.name, one.pod.uid, "b", state) for one in lost)
+    world.status = {**world.status, "tieBreaker": format_record(Record(99, entries))}
+    expected = [("demo-0-1", 0), ("demo-0-0", 0)] if is_cleared else []
+    assert told(world) == expected
+    world.apply(kinds(look(world), NameVoters)[:1])
+    assert told(world) == expected
 
 
 def test_a_restarted_member_keeps_its_vote() -> None:
