@@ -107,6 +107,18 @@ def test_the_servers_hold_back_a_stale_replica_that_no_operator_has_seen(seed, s
     stage.wait(lambda: stage.served(site) == stage.acknowledged, "every write is served", 15_000)
 
 
+@pytest.mark.parametrize("writes", [True, False])
+def test_an_operator_that_has_not_seen_the_lag_respects_the_voters(writes):
+    stage = Cut(1, has_operator=False, writes=writes, **SHARDS)
+    site = stage.primary
+    stage.power_off()
+    site.operator = type(site.operator)(stage.world, site.kubernetes, site.operator.spec, 2)
+    stage.run(5_000)
+    site.kubernetes.taint(stage.master.pod.node)  # The operator can now force an election.
+    stage.wait(lambda: stage.served(site) == stage.acknowledged, "every write is served", 15_000)
+    assert stage.is_promoted() != writes
+
+
 @pytest.mark.parametrize(
     "spec",
     [{**SHARDS, "writes": False}, {**SHARDS, "memory": {"evictionPolicy": "allkeys-lru"}}],

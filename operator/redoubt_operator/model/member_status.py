@@ -79,6 +79,9 @@ class MemberStatus:
     in_sync_replicas: int = -1  # Replicas that have recently confirmed the stream. -1 for an older server.
     in_sync_ids: str = ""  # Their comma-separated node IDs. An older replica does not send its ID.
     stale: bool = False  # This replica was more than 5 s behind its master. An older server cannot tell.
+    required_offsets: str = (
+        ""  # Comma-separated `node ID:offset`: a failed master's replica below it is stale.
+    )
     may_be_stale: bool = False  # This replica has no evidence that it kept up with its master to the end.
     # Each is "packet-loss", "slow-disk" or empty. See docs/decisions/0056.
     symptom: str = ""  # Either end of a link may cause its packet loss.
@@ -203,11 +206,17 @@ class MemberStatus:
 
     @property
     def unanswered_ms(self) -> dict[str, int]:
-        return {
-            node_id: int(age) for node_id, age in re.findall(r"(\w{1,40}):([0-9]{1,15})", self.unanswered)
-        }
+        return _numbers_by_id(self.unanswered)
+
+    def required_offset(self, master_id: str) -> int:
+        """Return the offset below which this member regards a replica of a failed master as stale."""
+        return _numbers_by_id(self.required_offsets).get(master_id, 0)
 
     @property
     def slots_at_boot(self) -> int:
         """The number of slots in nodes.conf while the server awaits its role, and 0 afterwards."""
         return 0 if self.phase is Phase.ASSIGNED else self.boot_slots
+
+
+def _numbers_by_id(text: str) -> dict[str, int]:
+    return {node_id: int(number) for node_id, number in re.findall(r"(\w{1,40}):([0-9]{1,19})", text)}

@@ -50,6 +50,11 @@ class OffsetTrail:
                 return self.last_ms - at_ms
         return 0
 
+    def current_offset(self) -> int:
+        """Return the lowest offset whose `lag_ms` is within BEHIND_MS_MAX."""
+        old = [reached for at_ms, reached in self._samples if self.last_ms - at_ms > BEHIND_MS_MAX]
+        return max(old, default=0)
+
     def complete_ms(self, offset: int) -> int:
         """Return the latest time at which the stream certainly ended within this offset, or 0."""
         return max([at_ms for at_ms, reached in self._samples if reached <= offset], default=0)

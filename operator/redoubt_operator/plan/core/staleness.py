@@ -1,20 +1,23 @@
 """Decide whether a replica is stale after its master has failed.
 
 While a master serves, `Shard.healthy_replicas` says which replicas are in sync. The ledger (copies/ledger.py)
-keeps the last verdict beyond the master's failure. The operator may not have seen that verdict, so the
-replica also applies the voters' rule to itself. Only evidence makes a replica stale, so the writes that were
-in transit at a single failure delay no failover.
+keeps the last verdict beyond the master's failure. The operator may not have seen that verdict, so it also
+asks the servers: the replica itself, and the voters, which know what a cut-off replica has missed. Only
+evidence makes a replica stale, so the writes that were in transit at a single failure delay no failover.
 """
 
 from collections.abc import Mapping
 from typing import Any
 
-from redoubt_operator.plan.core.view import Server, Shard
+from redoubt_operator.plan.core.view import ClusterView, Server, Shard
 
 
-def is_stale(shard: Shard, replica: Server) -> bool:
+def is_stale(view: ClusterView, shard: Shard, replica: Server) -> bool:
     """Return whether a replica was not in sync when its master failed, and still lacks a write."""
-    return bool(missed_write(shard, replica)) or (replica.status is not None and replica.status.stale)
+    if (status := replica.status) is None:
+        return False
+    required = max(one.status.required_offset(status.master_id) for one in view.servers if one.status)
+    return status.stale or status.repl_offset < required or bool(missed_write(shard, replica))
 
 
 def missed_write(shard: Shard, replica: Server) -> Mapping[str, Any]:

@@ -233,16 +233,15 @@ def _newer_copy(
 
     The servers hold back their own elections meanwhile (`redoubt.cluster.failover.stale_copy`).
     """
-    status = replica.status
-    if status is None or spec.memory.eviction_policy in CACHE_POLICIES:
-        return None
-    if not (is_stale(shard, replica) or status.may_be_stale):
+    status, is_behind = replica.status, is_stale(view, shard, replica)
+    is_cache = spec.memory.eviction_policy in CACHE_POLICIES
+    if status is None or is_cache or not (is_behind or status.may_be_stale):
         return None
     master = next((one for one in shard.staying if one.node_id in shard.owner_ids[:1]), None)
     if master is None or master.status is None or master.status.phase is not Phase.YIELDING:
         write = missed_write(shard, replica)
         volume = _awaited_volume(spec, view, shard, write.get("claim"))
-        if waited_s >= RETURN_S or not is_stale(shard, replica) or not volume:
+        if waited_s >= RETURN_S or not is_behind or not volume:
             return None
         amount = (
             f"at least {status.bytes_before(write['position']):,} bytes of" if write else "its master's last"

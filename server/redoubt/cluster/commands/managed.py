@@ -19,7 +19,7 @@ from redoubt.clients import user_limits
 from redoubt.cluster.cluster import Cluster
 from redoubt.cluster.commands.admin import CHANGES, start_failover
 from redoubt.cluster.commands.inspection import cluster_of, node_named
-from redoubt.cluster.failover.stale_copy import is_stale, may_be_stale
+from redoubt.cluster.failover.stale_copy import is_stale, may_be_stale, required_offset
 from redoubt.cluster.managed.bootstrap_marker import bootstrap_marker
 from redoubt.cluster.managed.switchover import SWITCHOVER_TIMEOUT_MS, Switchover, SwitchoverWaiter, outcome
 from redoubt.cluster.model.ports import replication_port
@@ -122,6 +122,7 @@ def status_pairs(cluster: Cluster, now_ms: int) -> list[tuple[str, str | int]]:
         *replication.copy_status(),
         ("predecessor", cluster.manual_failover.predecessor.node_id()),
         ("stale", int(master is not None and is_stale(cluster.state, master, replication.offset))),
+        ("required-offsets", _required_offsets(cluster)),
         ("may-be-stale", int(master is not None and may_be_stale(cluster.state, master))),
         ("exports", cluster.migrations.active_exports()),
         ("imports", cluster.migrations.active_imports()),
@@ -145,6 +146,11 @@ def status_pairs(cluster: Cluster, now_ms: int) -> list[tuple[str, str | int]]:
         *cluster.state.sites.status(),
         *cluster.state.trust.status(),
     ]
+
+
+def _required_offsets(cluster: Cluster) -> str:
+    failed = [node for node in cluster.topology.masters() if node.is_suspected]
+    return ",".join([f"{node.node_id}:{required_offset(cluster.state, node)}" for node in failed])
 
 
 def _write_status(state: ServerState) -> list[tuple[str, str | int]]:

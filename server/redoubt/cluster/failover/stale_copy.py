@@ -48,7 +48,12 @@ def revive_link(state: ServerState, master: ClusterNode) -> None:
 
 def is_stale(state: ServerState, master: ClusterNode, offset: int) -> bool:
     """Return whether a replica at this offset was certainly not current when its master was last heard."""
-    return _lag_ms(state, master, offset) > BEHIND_MS_MAX
+    return offset < required_offset(state, master)
+
+
+def required_offset(state: ServerState, master: ClusterNode) -> int:
+    """Return the offset below which a replica is stale. The operator asks, before it forces an election."""
+    return max(0, master.served_offsets.current_offset() - _ping_bytes(state))
 
 
 def report_missed_writes(state: ServerState, master: ClusterNode | None) -> None:
@@ -56,7 +61,7 @@ def report_missed_writes(state: ServerState, master: ClusterNode | None) -> None
     replication = state.replication
     if master is None or not replication.is_synced or not replication.may_lose_writes():
         return
-    if _lag_ms(state, master, replication.offset) >= IN_TRANSIT_MS:
+    if master.served_offsets.lag_ms(replication.offset + _ping_bytes(state)) >= IN_TRANSIT_MS:
         replication.note_missed_writes(master.served_offsets.last_offset - replication.offset)
 
 
@@ -89,10 +94,6 @@ def may_be_stale(state: ServerState, master: ClusterNode) -> bool:
         state.now_ms if replication.link_is_up else max(replication.link_down_since_ms, offsets.last_ms)
     )
     return ended_ms - offsets.complete_ms(replication.offset) > BEHIND_MS_MAX
-
-
-def _lag_ms(state: ServerState, master: ClusterNode, offset: int) -> int:
-    return master.served_offsets.lag_ms(offset + _ping_bytes(state))
 
 
 def _prefers_data(state: ServerState) -> bool:
