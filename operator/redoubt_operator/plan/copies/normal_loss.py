@@ -1,7 +1,8 @@
 """Recognize the diverged files that an ordinary failover leaves behind.
 
-The server measures the loss (replication/loss_window.py), but cannot know whether writes from before its
-restart were acknowledged. Such a file is ordinary only if the operator has no evidence of a loss either.
+The former master measures the loss (replication/loss_window.py), and reports writes that were no longer in
+transit, even after a restart. An older server forgets that when it restarts. A file therefore counts as in
+flight only if neither the new master nor the operator has evidence of a loss either.
 A file is classified once, when it enters `status.keptCopies`. Without the status, no file is ordinary.
 """
 
@@ -34,6 +35,8 @@ def _may_have_known_loss(view: ClusterView, shard: Shard) -> bool:
     seen, write, master = view.seen, shard.ledger.get("unreplicated"), master_status(shard)
     if previous_condition(seen, DataLost.name).get("status") != "False":
         return True
+    if master and master.discarded_cause == "promotion":
+        return True  # DataLost may be about to report this.
     if write and not (master and master.has_write(write["position"])):
         return True
     # A user can acknowledge a loss before the former master returns with the writes.
