@@ -59,10 +59,10 @@ ACTIONS: Final = "redoubt_operator_actions_total"
 REQUESTS: Final = "redoubt_operator_api_requests_total"
 
 
-def manifest(number: int) -> dict[str, Any]:
+def manifest(number: int, spec: dict[str, Any]) -> dict[str, Any]:
     """Return the manifest of one cluster, in its own namespace."""
     metadata = {"name": f"c{number}", "namespace": f"c{number}"}
-    return {"apiVersion": API_VERSION, "kind": KIND, "metadata": metadata, "spec": SPEC}
+    return {"apiVersion": API_VERSION, "kind": KIND, "metadata": metadata, "spec": spec}
 
 
 class Operator:
@@ -117,9 +117,7 @@ async def until(is_so: Callable[[], bool], what: str) -> float:
 
 async def count_ready(kube: Kube) -> int:
     """Count the clusters that are Ready."""
-    found = await kube.request(
-        "GET", RESOURCE, "", "", query=[("resourceVersion", "0")], timeout_s=LIST_S_MAX
-    )
+    found = await kube.request("GET", RESOURCE, query=[("resourceVersion", "0")], timeout_s=LIST_S_MAX)
     return sum(is_condition_true(one, "Ready") for one in found["items"])
 
 
@@ -137,7 +135,8 @@ async def measure(deployment: Deployment, kubeconfig: str, clusters: int, report
         worker.start()
     watching = [asyncio.create_task(one.watch()) for one in operators]
     try:
-        await apply_all(kube, clusters, workers, report)
+        elapsed_s = await apply_all(kube, clusters, SPEC, lambda: all(one.is_alive() for one in workers))
+        report.figure("Create all clusters until all are Ready", f"{elapsed_s:.0f} s")
         leader = next(one for one in operators if one.name == deployment.operator_leader())
         await stay_idle(leader, report)
         await change_specs(kube, last_command_s, clusters, report)
@@ -156,21 +155,21 @@ async def measure(deployment: Deployment, kubeconfig: str, clusters: int, report
 
 
 async def apply_all(
-    kube: Kube, clusters: int, workers: list[multiprocessing.Process], report: Report
-) -> None:
-    """Create all clusters at once, and wait until they are Ready."""
+    kube: Kube, clusters: int, spec: dict[str, Any], is_simulated: Callable[[], bool]
+) -> float:
+    """Create all clusters at once, and return the seconds until they are Ready."""
     began_s = time.monotonic()
     for number in range(clusters):
         await kube.create_raw(NAMESPACES, {"metadata": {"name": f"c{number}", "namespace": ""}})
-        await kube.create_raw(RESOURCE, manifest(number))
+        await kube.create_raw(RESOURCE, manifest(number, spec))
     while (ready := await count_ready(kube)) < clusters:
-        if not all(worker.is_alive() for worker in workers):
-            raise SystemExit("A process that simulates the servers has exited.")
+        if not is_simulated():
+            raise SystemExit("The simulation of the servers has ended.")
         if time.monotonic() - began_s > WAIT_S_MAX:
             raise SystemExit(f"only {ready} of {clusters} clusters are Ready after {WAIT_S_MAX:.0f} s")
         print(f"{ready} of {clusters} clusters are Ready", file=sys.stderr)
         await asyncio.sleep(1 + clusters / 100)  # A longer list costs the API server more.
-    report.figure("Create all clusters until all are Ready", f"{time.monotonic() - began_s:.0f} s")
+    return time.monotonic() - began_s
 
 
 async def stay_idle(operator: Operator, report: Report) -> None:
@@ -219,16 +218,20 @@ async def replace_operator(
     raise SystemExit(f"No operator reconciled all clusters within {WAIT_S_MAX:.0f} s")
 
 
-def main() -> int:
-    parser = argparse.ArgumentParser(description="Measure one operator that manages many clusters.")
-    parser.add_argument("--clusters", type=int, default=1000, help="Number of clusters.")
-    options = read_options(parser)
-    files = max(FILES_EACH * CLUSTERS_EACH, FILES_EACH // 2 * options.clusters) + 1000
+def allow_files(files: int) -> None:
+    """Raise the limit on open files, or exit."""
     try:
         most = max(files, resource.getrlimit(resource.RLIMIT_NOFILE)[1])
         resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
     except (ValueError, OSError):
         raise SystemExit(f"This run needs {files} open files. Raise ulimit -n or run as root.") from None
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description="Measure one operator that manages many clusters.")
+    parser.add_argument("--clusters", type=int, default=1000, help="Number of clusters.")
+    options = read_options(parser)
+    allow_files(max(FILES_EACH * CLUSTERS_EACH, FILES_EACH // 2 * options.clusters) + 1000)
     report = Report(TITLE, options.write, f"{options.clusters:,} clusters of 6 members")
     with tempfile.TemporaryDirectory() as state, DevCluster(nodes=1, state=state) as cluster:
         deployment = Deployment(cluster)

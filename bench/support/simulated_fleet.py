@@ -1,4 +1,4 @@
-"""Simulate the Pods and servers of many clusters for `bench.fleet`.
+"""Simulate the Pods and servers of many clusters for `bench.fleet` and `bench.zone_failure`.
 
 The Pods exist in a real API server, and name a scheduler that only this module implements. Each Pod gets an
 address in 127.0.0.0/8. A fake server at that address serves metrics, and executes the operator's commands on
@@ -14,12 +14,13 @@ import gc
 import hashlib
 import time
 from collections.abc import MutableSequence
-from dataclasses import fields
+from dataclasses import fields, replace
 from types import SimpleNamespace
 from typing import Any, Final, NamedTuple
 
 import uvloop
 
+from redoubt.cluster.managed.notifications import MESSAGE
 from redoubt.resp.decoder import NeedMore, ReplyDecoder
 from redoubt.resp.replies import OK, ErrorReply, MapReply, Reply, encoded
 from redoubt_operator.kube.client import Kube
@@ -28,7 +29,7 @@ from redoubt_operator.kube.resources import NODES, PODS, Json
 from redoubt_operator.kubectl.kubeconfig import connect
 from redoubt_operator.main import GC_YOUNG_OBJECTS
 from redoubt_operator.model import names
-from redoubt_operator.model.observation import MemberStatus
+from redoubt_operator.model.observation import KnownNode, MemberStatus
 from redoubt_operator.model.slots import SlotRange
 from redoubt_operator.model.timestamps import rfc3339
 from redoubt_operator.observe import projection
@@ -51,30 +52,56 @@ class Member:
         self._fleet = fleet
         self._cluster = cluster
         self._host = host
+        assert host.server is not None
+        self.pod = host.pod
+        self.server = host.server
         self._digest = ""
         self._password = b""
         self._config: dict[bytes, bytes] = {}
         self.is_ready = False
-
-    @property
-    def server(self) -> Server:
-        assert self._host.server is not None
-        return self._host.server
+        self.is_silent = False  # The member's node has failed, so no request gets a reply.
+        self._subscriber: asyncio.StreamWriter | None = None
 
     async def listen(self) -> None:
         """Listen on the client port and the metrics port."""
         ip = self.server.ip
         await asyncio.start_server(self._serve, ip, names.PORT_CLIENT)
-        await asyncio.start_server(_serve_metrics, ip, names.PORT_METRICS)
+        await asyncio.start_server(self._serve_metrics, ip, names.PORT_METRICS)
+
+    def status(self) -> MemberStatus:
+        return status_of(self.server)
+
+    def nodes(self) -> tuple[KnownNode, ...]:
+        return nodes_of(self.server)
+
+    def notify(self) -> None:
+        """Send the push message of REDOUBT NOTIFY."""
+        if self._subscriber is not None and not self._subscriber.is_closing():
+            self._subscriber.write(MESSAGE)
+
+    async def _serve_metrics(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        """Answer every request on a connection with the same metrics."""
+        try:
+            while await reader.readuntil(b"\r\n\r\n"):
+                if not self.is_silent:
+                    writer.write(METRICS % (len(SAMPLES), SAMPLES))
+        except (asyncio.IncompleteReadError, ConnectionError):
+            pass  # The operator closed the connection.
+        finally:
+            writer.close()
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         decoder = ReplyDecoder()
         try:
             while data := await reader.read(65536):
+                if self.is_silent:
+                    continue
                 decoder.feed(data)
                 replies = []
                 while not isinstance(command := decoder.next(), NeedMore):
                     assert isinstance(command, list)
+                    if command == [b"REDOUBT", b"NOTIFY"]:
+                        self._subscriber = writer
                     replies.append(encoded(self._answer(command)))
                 writer.write(b"".join(replies))
         except ConnectionError:
@@ -87,12 +114,12 @@ class Member:
             case [b"AUTH", *_, password]:
                 self._password, self._digest = password, hashlib.sha256(password).hexdigest()
                 return OK
-            case [b"REDOUBT", b"NOWAIT" | b"RESERVE"]:
+            case [b"REDOUBT", b"NOWAIT" | b"RESERVE" | b"NOTIFY"]:
                 return OK
             case [b"REDOUBT", b"STATUS"]:
-                return _status_reply(status_of(self.server))
+                return _status_reply(self.status())
             case [b"CLUSTER", b"NODES"]:
-                return "".join(map(_line, nodes_of(self.server))).encode()
+                return "".join(map(_line, self.nodes())).encode()
             case [b"CLUSTER", b"GETSLOTMIGRATIONS"]:
                 return []
             case [b"ACL", b"GETUSER", _]:
@@ -109,17 +136,17 @@ class Member:
                 self._fleet.record_command(self._cluster)
                 return OK
         try:
-            self._execute(words)
+            self.execute([word.decode() for word in words])
         except Refusal as refusal:
             return ErrorReply(str(refusal).encode())
         self._fleet.record_command(self._cluster)
         self._cluster.settle()
         return OK
 
-    def _execute(self, words: list[bytes]) -> None:
+    def execute(self, words: list[str]) -> None:
         """Execute a command that changes the cluster."""
         plane, server = self._cluster.plane, self.server
-        match [word.decode() for word in words]:
+        match words:
             case ["REDOUBT", "LEASE", transitions]:
                 server.lease = max(server.lease, int(transitions))
             case ["CLUSTER", "SET-CONFIG-EPOCH", epoch]:
@@ -168,18 +195,27 @@ class Share(NamedTuple):
 class Fleet:
     """The scheduler and kubelet for the Pods of one share."""
 
+    nodes: tuple[str, ...] = (NODE,)
+    member_type: type[Member] = Member
+
     def __init__(self, kube: Kube, share: Share, last_command_s: MutableSequence[float]) -> None:
         self._kube = kube
         self._share = share
         self._started: set[str] = set()
         self._gate = asyncio.Semaphore(AT_ONCE)
         self._tasks: set[asyncio.Task[None]] = set()
-        self._clusters: dict[int, Cluster] = {}
+        self.clusters: dict[int, Cluster] = {}
         self._last_command_s = last_command_s
         """By cluster, the monotonic time of the operator's last command that changed something."""
 
     def record_command(self, cluster: Cluster) -> None:
         self._last_command_s[cluster.number] = time.monotonic()
+
+    def node_of(self, cluster: int, serial: int) -> str:
+        """Spread each shard over the nodes. The clusters take turns, so that all placements occur."""
+        turn, first = divmod(cluster, len(self.nodes))
+        step = 1 + turn % max(len(self.nodes) - 1, 1)
+        return self.nodes[(first + serial * step) % len(self.nodes)]
 
     async def run(self) -> None:
         """Start new Pods until cancelled."""
@@ -195,7 +231,7 @@ class Fleet:
                 if self._share.has(number_of(manifest)) and uid not in self._started:
                     self._started.add(uid)
                     self._do(self._start(manifest, len(self._started)))
-            for cluster in self._clusters.values():
+            for cluster in self.clusters.values():
                 if cluster.changed.is_set():
                     cluster.changed.clear()
                     self._do(self._update_readiness(cluster))
@@ -204,15 +240,16 @@ class Fleet:
     async def _keep_beating(self) -> None:
         """Send node heartbeats, so that the Pods are not evicted."""
         while True:
-            self._do(self._beat())
+            for node in self.nodes:
+                self._do(self._beat(node))
             await asyncio.sleep(HEARTBEAT_S)
 
-    async def _beat(self) -> None:
+    async def _beat(self, node: str) -> None:
         now = rfc3339(time.time())
         ready = {"type": "Ready", "status": "True", "lastHeartbeatTime": now, "reason": "KubeletReady"}
         body = {"status": {"conditions": [ready]}}
         kind = "application/strategic-merge-patch+json"
-        await self._kube.request("PATCH", NODES, "", NODE, "status", body=body, content_type=kind)
+        await self._kube.request("PATCH", NODES, "", node, "status", body=body, content_type=kind)
 
     def _do(self, work: Any) -> None:
         task = asyncio.create_task(work)
@@ -225,13 +262,15 @@ class Fleet:
         ip = f"127.{100 + self._share.rest}.{number // 250}.{number % 250 + 1}"
         node_id = hashlib.sha1(metadata["uid"].encode()).hexdigest()
         owner = number_of(manifest)
-        cluster = self._clusters.setdefault(owner, Cluster(owner))
-        host = Host(projection.pod(manifest), Disk(node_id), Server(node_id, ip))
-        member = Member(self, cluster, host)
+        cluster = self.clusters.setdefault(owner, Cluster(owner))
+        pod = projection.pod(manifest)
+        pod = replace(pod, node=self.node_of(owner, pod.serial or 0))
+        host = Host(pod, Disk(node_id), Server(node_id, ip))
+        member = self.member_type(self, cluster, host)
         await member.listen()
         cluster.hosts[metadata["name"]], cluster.members[metadata["name"]] = host, member
         async with self._gate:
-            target = {"apiVersion": "v1", "kind": "Node", "name": NODE}
+            target = {"apiVersion": "v1", "kind": "Node", "name": pod.node}
             binding = {"apiVersion": "v1", "kind": "Binding", "metadata": {"name": metadata["name"]}}
             place = (metadata["namespace"], metadata["name"], "binding")
             await self._kube.request("POST", PODS, *place, body={**binding, "target": target})
@@ -299,17 +338,6 @@ def run_share(kubeconfig: str, share: Share, last_command_s: MutableSequence[flo
     uvloop.run(run())
 
 
-async def _serve_metrics(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-    """Answer every request on a connection with the same metrics."""
-    try:
-        while await reader.readuntil(b"\r\n\r\n"):
-            writer.write(METRICS % (len(SAMPLES), SAMPLES))
-    except (asyncio.IncompleteReadError, ConnectionError):
-        pass  # The operator closed the connection.
-    finally:
-        writer.close()
-
-
 def _action(epoch: str, lease: str, **more: Any) -> Any:
     """Return the fields of an action that the model reads."""
     return SimpleNamespace(config_epoch_seen=int(epoch), lease_transitions=int(lease), **more)
@@ -324,7 +352,7 @@ def _status_reply(status: MemberStatus) -> MapReply:
     return MapReply(pairs)
 
 
-def _line(node: Any) -> str:
+def _line(node: KnownNode) -> str:
     slots = " ".join(f"{one.first}-{one.last}" for one in node.slots)
     state = "connected" if node.is_connected else "disconnected"
     words = (
@@ -332,8 +360,8 @@ def _line(node: Any) -> str:
         f"{node.ip}:{node.port}@{node.bus_port}",
         ",".join(node.flags),
         node.master_id or "-",
-        "0",
-        "0",
+        str(int(node.ping_sent_s * 1000)),
+        str(int(node.pong_received_s * 1000)),
         str(node.config_epoch),
         state,
         slots,
