@@ -37,7 +37,7 @@ from devcluster.workloads.cluster_writer import ClusterWriter
 from devcluster.workloads.dataset import Dataset
 
 RELEASED: Final = "8f977e9"
-RELEASES: Final = (RELEASED, "e5de73c", "9e8ae098", "8f9ceaa5", "f43a8b27")
+RELEASES: Final = (RELEASED, "e5de73c", "9e8ae098", "8f9ceaa5", "f43a8b27", "aeb1d7ae")
 RELEASED_IMAGE: Final = f"redoubt-server:{commits.TAG}{RELEASED}"
 RELEASED_FAULT: Final = "BusyLoadingError: Redoubt is waiting for its role"
 SHARDS: Final = (2, 3)
