@@ -53,7 +53,7 @@ from redoubt_operator.runtime.reconciler import Reconciler
 from redoubt_operator.runtime.settings import RESYNC_JITTER, RESYNC_S, Settings, read_settings
 from redoubt_operator.runtime.takeover import Takeover
 from redoubt_operator.runtime.user_controller import UserController
-from redoubt_operator.runtime.workqueue import Workqueue
+from redoubt_operator.runtime.workqueue import Lane, Workqueue
 from redoubt_operator.servers.connections import ConnectionPool
 from redoubt_operator.telemetry import logs
 from redoubt_operator.telemetry.metrics import Metrics
@@ -204,6 +204,7 @@ class Leadership:
             secret_watch=self._secret_watch,
             operator_image=settings.backup_image,
             installation=election.installation,
+            awaiting_servers=self._queue.without_worker,
         )
         recorder = Recorder(kube, settings.identity)
         self._backups = BackupController(
@@ -231,6 +232,7 @@ class Leadership:
             lambda: election.renewed_at_s,
             self._console_state,
             self._users,
+            self._queue.has_urgent_backlog,
         )
 
     async def run(self, stop: asyncio.Event) -> None:
@@ -310,13 +312,15 @@ class Leadership:
             self._reconciler.forget(key)
             return None
         requeue_after_s = await self._reconciler.reconcile(key)
+        if requeue_after_s is not None and self._reconciler.is_failing_over(key):
+            self._queue.add_in(Lane.FAST, key, requeue_after_s)
         if requeue_after_s is None or requeue_after_s < RESYNC_S:
             return requeue_after_s
         return RESYNC_S * random.uniform(1 - RESYNC_JITTER, 1)
 
     def _notified(self, pod_uid: str) -> None:
         if key := self._reconciler.cluster_of(pod_uid):
-            self._queue.add(key, is_fast=True)
+            self._queue.add_in(Lane.MASTER if self._reconciler.is_master(pod_uid) else Lane.FAST, key)
 
     def _connection_closed(self, pod_uid: str) -> None:
         key = self._reconciler.connection_closed(pod_uid)

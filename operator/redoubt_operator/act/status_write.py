@@ -12,12 +12,15 @@ from redoubt_operator.kube.errors import ApiError
 from redoubt_operator.kube.resources import CLUSTERS, Json
 
 
-async def replace_status(kube: Kube, manifest: Json, status: Mapping[str, Any]) -> None:
-    """Replace the status that `manifest` has. Raises ApiError if the resource has another status by now."""
+async def replace_status(kube: Kube, manifest: Json, status: Mapping[str, Any]) -> Json:
+    """Replace the status that `manifest` has, and return the stored resource.
+
+    Raises ApiError if the resource has another status by now.
+    """
     meta = manifest["metadata"]
     identity = meta["namespace"], meta["name"], meta["uid"]
     try:
-        await kube.apply_status(*identity, status, version=meta["resourceVersion"])
+        return await kube.apply_status(*identity, status, version=meta["resourceVersion"])
     except ApiError as error:
         # An edit of the spec or of an annotation also changes the resourceVersion.
         live = (
@@ -27,4 +30,4 @@ async def replace_status(kube: Kube, manifest: Json, status: Mapping[str, Any]) 
         )
         if live is None or live.get("status") != manifest.get("status"):
             raise
-        await kube.apply_status(*identity, status, version=live["metadata"]["resourceVersion"])
+        return await kube.apply_status(*identity, status, version=live["metadata"]["resourceVersion"])

@@ -12,7 +12,8 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, replace
 from typing import Any, Final, TypeAlias
 
@@ -113,7 +114,9 @@ class Observer:
         secret_watch: SecretWatch | None = None,
         operator_image: str = "",
         installation: str = "",
+        awaiting_servers: Callable[[Key], AbstractContextManager[object]] = nullcontext,
     ) -> None:
+        self._awaiting_servers = awaiting_servers
         self._kube = kube
         self._pool = pool
         self._monitor = monitor
@@ -293,8 +296,10 @@ class Observer:
         ]
         if any(pod.has_certificate for pod in reached):
             queries = replace(queries, directives=(*queries.directives, *PHASE_NAMES))
-        asked = await members.query_all(self._pool, addresses, keyring, queries)
-        samples = self._monitor.samples(Key(meta.namespace, meta.name))
+        key = Key(meta.namespace, meta.name)
+        with self._awaiting_servers(key):
+            asked = await members.query_all(self._pool, addresses, keyring, queries)
+        samples = self._monitor.samples(key)
         return (
             *(_with_sample(member, samples.get(member.pod_uid)) for member in asked),
             *(

@@ -14,7 +14,7 @@ import logging
 import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Final
+from typing import Any, Final
 
 from redoubt_operator.act.adoption import adopt_orphans
 from redoubt_operator.act.execute import Executor, Failure
@@ -25,6 +25,7 @@ from redoubt_operator.kube.resources import CLUSTERS, Json
 from redoubt_operator.kube.scope import confined_to
 from redoubt_operator.model.actions import (
     JoinSite,
+    NameWitnesses,
     Plan,
     RaiseLease,
     RecordEvent,
@@ -35,11 +36,12 @@ from redoubt_operator.model.durability import durability_by_shard
 from redoubt_operator.model.lanes import OPTIONAL_WRITES
 from redoubt_operator.model.names import Key
 from redoubt_operator.model.observation import ApiRefusal, ConfigRefusal, Observation, Role, Unknown
+from redoubt_operator.model.tie_breaker import read_record
 from redoubt_operator.model.user_requests import UserRequests
 from redoubt_operator.observe import projection
 from redoubt_operator.observe.members import LastMaster
 from redoubt_operator.observe.node_pool import NodePool
-from redoubt_operator.observe.observer import Observer, statuses
+from redoubt_operator.observe.observer import ObservationResult, Observer, statuses
 from redoubt_operator.observe.outages import Outages
 from redoubt_operator.observe.scrapes import Monitor, ScrapeTarget
 from redoubt_operator.plan.auth.users import refusal_key
@@ -50,9 +52,10 @@ from redoubt_operator.plan.planner import plan
 from redoubt_operator.plan.scaling.hibernation import HIBERNATED, HIBERNATING
 from redoubt_operator.plan.status.shard_table import conditions_held, shards_served
 from redoubt_operator.resource.spec import ClusterSpec, InvalidSpec
-from redoubt_operator.resource.spec_in_effect import spec_in_effect
+from redoubt_operator.resource.spec_in_effect import SpecOrigin, spec_in_effect
 from redoubt_operator.runtime.fencing_token import FencingToken
 from redoubt_operator.runtime.scale_target import prepare_scale_target
+from redoubt_operator.runtime.triage import urgent_part
 from redoubt_operator.runtime.user_controller import UserController
 from redoubt_operator.servers.connections import ConnectionPool
 from redoubt_operator.telemetry.listener import NullListener, ReconcileListener
@@ -64,6 +67,8 @@ log = logging.getLogger(__name__)
 REQUEUE_AFTER_ACTING_S: Final = 0.1
 # The limit for reconciles that keep failing or repeat the same actions.
 REQUEUE_AFTER_ACTING_MAX_S: Final = 5.0
+# For each cluster. A failover has a few Events for each shard.
+POSTPONED_EVENTS_MAX: Final = 100
 
 
 @dataclass(slots=True)
@@ -82,6 +87,18 @@ class _Cluster:
     refusals: dict[tuple[str, tuple[str, ...]], ConfigRefusal] = field(default_factory=dict)
     # The requests that the API refused in the last reconcile.
     api_refusals: tuple[ApiRefusal, ...] = ()
+    has_new_record: bool = False  # The last reconcile stored a new version of the tie-breaker's record.
+    postponed_events: tuple[RecordEvent, ...] = ()
+
+    def triage(self, wanted: Plan, stored: Json, *, has_backlog: bool) -> Plan:
+        """Return the plan to run now: only its urgent part, or all of it with the postponed Events."""
+        earlier, self.postponed_events = self.postponed_events, ()
+        urgent = urgent_part(wanted, stored) if has_backlog else None
+        if urgent is None:
+            return replace(wanted, actions=(*earlier, *wanted.actions))
+        events = (one for one in wanted.actions if isinstance(one, RecordEvent))
+        self.postponed_events = tuple(dict.fromkeys((*earlier, *events)))[-POSTPONED_EVENTS_MAX:]
+        return replace(urgent, requeue_after_s=REQUEUE_AFTER_ACTING_S)
 
     def masters(self) -> dict[str, LastMaster]:
         """Return the last known masters, by Pod uid."""
@@ -124,6 +141,7 @@ class Reconciler:
         lease_renewed_at_s: Callable[[], float],
         listener: ReconcileListener | None = None,
         users: UserController | None = None,
+        has_urgent_backlog: Callable[[], bool] = lambda: False,
     ) -> None:
         self._kube = kube
         self._pool = pool
@@ -135,6 +153,7 @@ class Reconciler:
         self._lease_renewed_at_s = lease_renewed_at_s
         self._listener = listener or NullListener()
         self._users = users
+        self._has_urgent_backlog = has_urgent_backlog
         self.node_pool = NodePool()
         self._clusters: dict[Key, _Cluster] = {}
         self._cluster_of_pod: dict[str, Key] = {}
@@ -154,12 +173,23 @@ class Reconciler:
         """Return the cluster in which a Pod was last observed."""
         return self._cluster_of_pod.get(pod_uid)
 
+    def is_master(self, pod_uid: str) -> bool:
+        """Return whether a Pod is the last known master of its shard."""
+        key = self._cluster_of_pod.get(pod_uid)
+        return key in self._clusters and self._clusters[key].outages.is_serving(pod_uid)
+
+    def is_failing_over(self, key: Key) -> bool:
+        """Return whether a shard lacks its master, and the failover is young or has just made progress."""
+        cluster = self._clusters.get(key)
+        if cluster is None or all(one.ended_at_s is not None for one in cluster.outages.all()):
+            return False
+        return cluster.has_new_record or cluster.outages.requeue_s(time.time()) is not None
+
     def failover_candidates_of(self, pod_uid: str) -> tuple[str, ...]:
         """Return the uids of the other Pods in a serving master's shard."""
-        key = self._cluster_of_pod.get(pod_uid)
-        cluster = None if key is None else self._clusters.get(key)
-        if cluster is None or not cluster.outages.is_serving(pod_uid):
+        if not self.is_master(pod_uid):
             return ()
+        cluster = self._clusters[self._cluster_of_pod[pod_uid]]
         shard = cluster.shards.get(pod_uid)
         return tuple(uid for uid, one in cluster.shards.items() if one == shard and uid != pod_uid)
 
@@ -223,15 +253,14 @@ class Reconciler:
         self._record_observation(key, cluster, observed.seen, spec, is_steady)
         if status.get("phase") in (HIBERNATING, HIBERNATED):
             cluster.outages = Outages()  # A hibernating cluster has no outages.
-        self._metrics.set_shards_serving(key, shards_served(status))
-        self._metrics.set_conditions(key, conditions_held(status))
-        self._metrics.set_status(key, status)
-        self._metrics.durability.set(key, durability_by_shard(status))
-        self._metrics.set_archive_lag(key, archive_lag(spec, observed.seen, status, now_s))
-        self._listener.on_observed(key, observed.seen, status)
+        self._publish(key, spec, observed.seen, status, now_s)
+        wanted = cluster.triage(wanted, observed.seen.status, has_backlog=self._has_urgent_backlog())
         # The status must not wait for a switchover, and a failover must not wait for the status.
-        failures, is_written = await asyncio.gather(
+        failures, stored = await asyncio.gather(
             self._executor.run(wanted.actions, observed), self._write_status(manifest, wanted)
+        )
+        cluster.has_new_record = stored is not None and await self._send_record(
+            spec, origin, observed, stored
         )
         if is_steady:
             await prepare_scale_target(self._kube, key, manifest)
@@ -243,12 +272,28 @@ class Reconciler:
         self._metrics.reconcile_seconds.labels("plan").observe(planned_s - seen_s)
         self._metrics.reconcile_seconds.labels("act").observe(time.perf_counter() - planned_s)
         has_failed = any(not isinstance(one.action, OPTIONAL_WRITES) for one in failures)
-        return self._requeue_after_s(cluster, wanted, has_failed=has_failed or not is_written)
+        return self._requeue_after_s(cluster, wanted, has_failed=has_failed or stored is None)
 
     def _cluster(self, key: Key) -> _Cluster:
         if key not in self._clusters:
             self._clusters[key] = _Cluster(FencingToken(self._lease_transitions, self._lease_renewed_at_s))
         return self._clusters[key]
+
+    def _publish(
+        self,
+        key: Key,
+        spec: ClusterSpec | InvalidSpec,
+        seen: Observation,
+        status: Mapping[str, Any],
+        now_s: float,
+    ) -> None:
+        """Pass a status on to the metrics and the console."""
+        self._metrics.set_shards_serving(key, shards_served(status))
+        self._metrics.set_conditions(key, conditions_held(status))
+        self._metrics.set_status(key, status)
+        self._metrics.durability.set(key, durability_by_shard(status))
+        self._metrics.set_archive_lag(key, archive_lag(spec, seen, status, now_s))
+        self._listener.on_observed(key, seen, status)
 
     def _record_observation(
         self,
@@ -295,17 +340,31 @@ class Reconciler:
                 elapsed_s = outage.ended_at_s - outage.began_at_s
                 self._metrics.record_outage(key, outage.shard, elapsed_s, outage.ended_at_s)
 
-    async def _write_status(self, manifest: Json, wanted: Plan) -> bool:
-        """Write the status if it changed. Return False on failure, which must not stop repairs."""
-        if wanted.status is None or wanted.status == (manifest.get("status") or {}):
-            return True
+    async def _write_status(self, manifest: Json, wanted: Plan) -> Json | None:
+        """Write the status if it changed, and return the stored status. A failure must not stop repairs."""
+        status: Json = manifest.get("status") or {}
+        if wanted.status is None or wanted.status == status:
+            return status
         meta = projection.cluster_meta(manifest)
         try:
-            await replace_status(self._kube, manifest, wanted.status)
+            return (await replace_status(self._kube, manifest, wanted.status)).get("status") or {}
         except ApiError as error:
             cluster = f"{meta.namespace}/{meta.name}"
             log.warning("Cannot write the status", extra={"cluster": cluster, "error": str(error)})
+            return None
+
+    async def _send_record(
+        self, spec: ClusterSpec | InvalidSpec, origin: SpecOrigin, observed: ObservationResult, stored: Json
+    ) -> bool:
+        """Send the stored tie-breaker record if it is new, because writes may wait. Return whether it is new.
+
+        These commands depend only on the record. Any other action needs an observation that is newer than
+        the status. The next reconcile repeats a command that fails.
+        """
+        if read_record(stored).version == read_record(observed.seen.status).version:
             return False
+        actions = plan(spec, replace(observed.seen, status=stored), time.time(), origin).actions
+        await self._executor.run([one for one in actions if isinstance(one, NameWitnesses)], observed)
         return True
 
     def _requeue_after_s(self, cluster: _Cluster, wanted: Plan, *, has_failed: bool) -> float:

@@ -15,7 +15,7 @@ from redoubt_operator.resource.spec import DEFAULT_IMAGE
 
 RESYNC_S: Final = 60.0  # Every cluster is reconciled at least this often.
 RESYNC_JITTER: Final = 0.2  # Keeps clusters from resyncing at the same time.
-WORKERS: Final = 8  # Concurrent reconciles. Each mostly waits for the network.
+WORKERS: Final = 8  # Concurrent reconciles, apart from those that wait for the state of the servers.
 
 
 @dataclass(frozen=True, slots=True)

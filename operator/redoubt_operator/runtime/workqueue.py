@@ -1,13 +1,16 @@
 """A deduplicating work queue of clusters, modelled on the work queues of Kubernetes controllers.
 
 A key that is added ten times is reconciled once. A key that is added during its reconcile is reconciled once
-more afterwards. A key is never processed by two workers at once. There are three lanes:
+more afterwards. A key is never processed by two workers at once. There are four lanes:
 
-- The fast lane is for a dead server, when every millisecond is downtime.
+- The master lane is for a report of a serving master. One reconcile saves a master that has lost its
+  witnesses, and a shard without a master must wait for that master's lease anyway.
+- The fast lane is for a dead server and its failover, when every millisecond is downtime.
 - The ordinary lane is for changes and for work in progress. Changes come in bursts, so they settle briefly.
 - The routine lane is for periodic reconciles, so that a thousand of them do not delay a change.
 
-The clusters of one namespace never occupy all workers, because a tenant can make its servers slow.
+A reconcile needs no worker while it reads the servers' state, because a failed zone would otherwise occupy
+every worker. The clusters of one namespace never occupy all workers, because a tenant can delay any command.
 
 `Schedule` holds the pure rules, with an explicit clock. `Workqueue` runs the workers.
 """
@@ -17,7 +20,8 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import Counter
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterable, Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from enum import IntEnum
 from typing import Final
@@ -51,9 +55,13 @@ NAMESPACE_SHARE: Final = 0.75
 class Lane(IntEnum):
     """The priority of a key, the highest first."""
 
-    FAST = 0
-    ORDINARY = 1
-    ROUTINE = 2
+    MASTER = 0
+    FAST = 1
+    ORDINARY = 2
+    ROUTINE = 3
+
+
+URGENT_LANES: Final = (Lane.MASTER, Lane.FAST)
 
 
 @dataclass(slots=True)
@@ -81,6 +89,8 @@ class Schedule:
         # The keys being processed, each with any request that arrived meanwhile.
         self._working: dict[Key, _Due | None] = {}
         self._working_routine: set[Key] = set()
+        # Those of the keys being processed that occupy a worker.
+        self.occupying: set[Key] = set()
         self._failures: dict[Key, int] = {}
         self._took_overdue = False
 
@@ -95,10 +105,10 @@ class Schedule:
         """The number of keys being processed."""
         return len(self._working)
 
-    def ready(self, now_s: float) -> int:
-        """Return the queue depth: the number of keys that are due and wait for a worker."""
+    def ready(self, now_s: float, lanes: Iterable[Lane] = Lane) -> int:
+        """Return the number of keys in these lanes that are due and wait for a worker."""
         after_now = (now_s, self._order + 1)
-        return sum(lane.bisect_left(after_now) for lane in self._lanes)
+        return sum(self._lanes[lane].bisect_left(after_now) for lane in lanes)
 
     def add(self, key: Key, now_s: float, *, is_fast: bool = False) -> None:
         """Queue a key after the settle time, or immediately in the fast lane. An earlier due time stays."""
@@ -145,6 +155,7 @@ class Schedule:
             if key is not None and self._due[key].at_s <= now_s:
                 self._withdraw(key)
                 self._working[key] = None
+                self.occupying.add(key)
                 self._took_overdue = lane is Lane.ROUTINE and self._is_routine_overdue(now_s)
                 if lane is Lane.ROUTINE:
                     self._working_routine.add(key)
@@ -153,7 +164,7 @@ class Schedule:
 
     def _first_with_room(self, lane: Lane) -> Key | None:
         """Return the first key of a lane whose namespace may have another worker."""
-        working = Counter(key.namespace for key in self._working)
+        working = Counter(key.namespace for key in self.occupying)
         full = {name for name, count in working.items() if count >= self._working_per_namespace_max}
         return next((key for _, _, key in self._lanes[lane] if key.namespace not in full), None)
 
@@ -163,16 +174,16 @@ class Schedule:
             return self._lanes_with_room()
         # An overloaded operator never catches up, so the lanes alternate. Otherwise, every change would wait
         # for the whole backlog.
-        return tuple(Lane) if self._took_overdue else (Lane.FAST, Lane.ROUTINE, Lane.ORDINARY)
+        return tuple(Lane) if self._took_overdue else (*URGENT_LANES, Lane.ROUTINE, Lane.ORDINARY)
 
     def _is_routine_overdue(self, now_s: float) -> bool:
-        _, ordinary, routine = self._lanes
+        *_, ordinary, routine = self._lanes
         ordinary_s = min(ordinary[0][0], now_s) if ordinary else now_s
         return bool(routine and routine[0][0] + ROUTINE_HANDICAP_S < ordinary_s)
 
     def _lanes_with_room(self) -> tuple[Lane, ...]:
         is_crowded = ROUTINE_WHILE_BUSY_MAX <= len(self._working_routine) < len(self._working)
-        return (Lane.FAST, Lane.ORDINARY) if is_crowded else tuple(Lane)
+        return (*URGENT_LANES, Lane.ORDINARY) if is_crowded else tuple(Lane)
 
     def done(self, key: Key, now_s: float, requeue_after_s: float | None = None) -> None:
         """Release a key after a successful reconcile, and requeue it if requested."""
@@ -193,7 +204,7 @@ class Schedule:
         pause_s = min(BACKOFF_FIRST_S * 2.0 ** min(count, BACKOFF_DOUBLINGS_MAX), BACKOFF_MAX_S)
         self._release(key)
         due = self._due.get(key)
-        if due is None or due.lane is not Lane.FAST:
+        if due is None or due.lane not in URGENT_LANES:
             self._withdraw(key)
             self.add_at(key, now_s + pause_s)
         return pause_s
@@ -201,6 +212,7 @@ class Schedule:
     def _release(self, key: Key) -> None:
         asked = self._working.pop(key)
         self._working_routine.discard(key)
+        self.occupying.discard(key)
         if asked is not None:
             self._enter(key, asked)
 
@@ -215,7 +227,7 @@ Work = Callable[[Key], Awaitable[float | None]]
 
 
 class Workqueue:
-    """Runs `work` for due keys in up to `workers` tasks."""
+    """Runs `work` for due keys, while fewer than `workers` keys occupy a worker."""
 
     def __init__(self, work: Work, workers: int, schedule: Schedule | None = None) -> None:
         self._work = work
@@ -224,7 +236,7 @@ class Workqueue:
         self._schedule = Schedule(working_per_namespace_max=share) if schedule is None else schedule
         self._loop = asyncio.get_running_loop()
         self._woken = asyncio.Event()
-        self._tasks: list[asyncio.Task[None]] = []
+        self._task: asyncio.Task[None] | None = None
 
     def __contains__(self, key: Key) -> bool:
         """Return whether a key is queued or being processed."""
@@ -240,9 +252,18 @@ class Workqueue:
         """The number of keys being processed."""
         return self._schedule.working
 
+    def has_urgent_backlog(self) -> bool:
+        """Return whether a key of the master lane or the fast lane waits for a worker."""
+        return self._schedule.ready(self._loop.time(), URGENT_LANES) > 0
+
     def add(self, key: Key, *, is_fast: bool = False) -> None:
         """Queue a reconcile of `key`."""
         self._schedule.add(key, self._loop.time(), is_fast=is_fast)
+        self._woken.set()
+
+    def add_in(self, lane: Lane, key: Key, after_s: float = 0.0) -> None:
+        """Queue a reconcile of `key` in a lane."""
+        self._schedule.add_at(key, self._loop.time() + after_s, lane)
         self._woken.set()
 
     def add_routine(self, key: Key) -> None:
@@ -250,37 +271,46 @@ class Workqueue:
         self._schedule.add_routine(key, self._loop.time())
         self._woken.set()
 
+    @contextmanager
+    def without_worker(self, key: Key) -> Iterator[None]:
+        """Lend the worker of a running reconcile to other keys.
+
+        The reconcile then continues at once, even above the limit, so that its observation does not age.
+        """
+        self._schedule.occupying.remove(key)
+        self._woken.set()
+        try:
+            yield
+        finally:
+            self._schedule.occupying.add(key)
+
     def start(self) -> None:
-        """Start the workers, which run until `stop`."""
-        assert not self._tasks, "the workers are already running"
-        self._tasks = [asyncio.create_task(self._run(), name=f"worker-{n}") for n in range(self._workers)]
+        """Start the reconciles, which run until `stop`."""
+        assert self._task is None, "the queue is already running"
+        self._task = asyncio.create_task(self._run(), name="workqueue")
 
     async def stop(self) -> None:
-        """Cancel the workers, even in the middle of a reconcile, and wait for them to end."""
-        for task in self._tasks:
-            task.cancel()
-        await asyncio.gather(*self._tasks, return_exceptions=True)
-        self._tasks = []
+        """Cancel the running reconciles, and wait for them to end."""
+        if self._task is not None:
+            self._task.cancel()
+            await asyncio.gather(self._task, return_exceptions=True)
+            self._task = None
 
     async def _run(self) -> None:
-        while True:
-            key = self._schedule.take(self._loop.time())
-            if key is None:
-                await self._wait()
-                continue
-            await self._reconcile(key)
-            # Another worker may be sleeping past the due time of the key that was just requeued.
-            self._woken.set()
+        async with asyncio.TaskGroup() as reconciles:
+            while True:
+                if len(self._schedule.occupying) >= self._workers:
+                    await self._wait(None)
+                elif (key := self._schedule.take(self._loop.time())) is None:
+                    await self._wait(self._schedule.next_due_s())
+                else:
+                    reconciles.create_task(self._reconcile(key), name=f"reconcile-{key}")
 
-    async def _wait(self) -> None:
+    async def _wait(self, until_s: float | None) -> None:
         self._woken.clear()
-        due_s = self._schedule.next_due_s()
-        timeout_s = None if due_s is None else max(0.0, due_s - self._loop.time())
-        try:
-            async with asyncio.timeout(timeout_s):
+        with suppress(TimeoutError):
+            async with asyncio.timeout_at(until_s):
                 await self._woken.wait()
-        except TimeoutError:
-            pass
 
     async def _reconcile(self, key: Key) -> None:
         try:
@@ -295,3 +325,4 @@ class Workqueue:
             )
         else:
             self._schedule.done(key, self._loop.time(), requeue_after_s)
+        self._woken.set()

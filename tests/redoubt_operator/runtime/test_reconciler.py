@@ -47,6 +47,7 @@ class World:
         self.monitor = monitor
         self.links = links
         self.ended: list[Key | None] = []
+        self.has_backlog = False
 
     def pods(self) -> list[str]:
         return sorted(path.rpartition("/")[2] for path in self.api.objects if path.startswith(PODS))
@@ -95,6 +96,7 @@ async def world(spec: dict[str, Any]) -> AsyncIterator[World]:
             metrics,
             lambda: 5,
             time.monotonic,
+            has_urgent_backlog=lambda: made.has_backlog,
         )
         made = World(api, reconciler, monitor, links)
         yield made
