@@ -13,10 +13,9 @@ from dataclasses import replace
 from random import Random
 
 from bench.support.simulated_fleet import Cluster, Fleet, Member
-from redoubt.cluster.failover.witness_lease import LEASE_MS, RENEW_MS, REVOKED_MS
 from redoubt.cluster.managed.notifications import UNANSWERED_MS
+from redoubt.config.safety_timers import NODE_TIMEOUT_MS, RENEW_MS, REVOKED_MS, WITNESS_LEASE_MS
 from redoubt_operator.model.observation import KnownNode, MemberStatus
-from redoubt_operator.plan.failover.partition import FAILED_MS
 from testbed.data_plane.model import Host, Refusal
 
 
@@ -37,7 +36,7 @@ class PairMember(Member):
 
     @property
     def lease_end_s(self) -> float:
-        return self._answered_s + LEASE_MS / 1000
+        return self._answered_s + WITNESS_LEASE_MS / 1000
 
     def power_off(self) -> None:
         self.is_silent = True
@@ -62,7 +61,7 @@ class PairMember(Member):
             witnesses=",".join(self._witness_ids),
             revoked=revoked,
             attested=revoked,
-            lease_expired=self.is_armed and silent_ms > LEASE_MS,
+            lease_expired=self.is_armed and silent_ms > WITNESS_LEASE_MS,
             unanswered=",".join(unanswered),
         )
 
@@ -75,7 +74,7 @@ class PairMember(Member):
         if silent_ms < RENEW_MS:
             return replace(peer, flags=peer.flags[:1], is_connected=True)
         pong_s = time.time() - silent_ms / 1000
-        flags = (peer.flags[0], "fail?") if silent_ms > RENEW_MS + FAILED_MS else peer.flags[:1]
+        flags = (peer.flags[0], "fail?") if silent_ms > RENEW_MS + NODE_TIMEOUT_MS else peer.flags[:1]
         return replace(peer, flags=flags, ping_sent_s=pong_s + RENEW_MS / 1000, pong_received_s=pong_s)
 
     def _silent_ms(self) -> int:

@@ -90,7 +90,7 @@ class _Cluster:
     has_new_record: bool = False  # The last reconcile stored a new version of the tie-breaker's record.
     postponed_events: tuple[RecordEvent, ...] = ()
 
-    def triage(self, wanted: Plan, stored: Json, *, has_backlog: bool) -> Plan:
+    def triage(self, wanted: Plan, stored: Mapping[str, Any], *, has_backlog: bool) -> Plan:
         """Return the plan to run now: only its urgent part, or all of it with the postponed Events."""
         earlier, self.postponed_events = self.postponed_events, ()
         urgent = urgent_part(wanted, stored) if has_backlog else None
