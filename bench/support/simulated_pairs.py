@@ -13,7 +13,6 @@ from dataclasses import replace
 from random import Random
 
 from bench.support.simulated_fleet import Cluster, Fleet, Member
-from redoubt.cluster.managed.notifications import UNANSWERED_MS
 from redoubt.config.safety_timers import NODE_TIMEOUT_MS, RENEW_MS, REVOKED_MS, WITNESS_LEASE_MS
 from redoubt_operator.model.observation import KnownNode, MemberStatus
 from testbed.data_plane.model import Host, Refusal
@@ -44,13 +43,13 @@ class PairMember(Member):
 
     def lose_peer(self, answered_s: float) -> None:
         self._answered_s = answered_s
-        notice_s = answered_s + (RENEW_MS + UNANSWERED_MS) / 1000
+        notice_s = answered_s + 2 * RENEW_MS / 1000
         asyncio.get_running_loop().call_later(notice_s - time.monotonic() + 0.01, self.notify)
 
     def status(self) -> MemberStatus:
         silent_ms = self._silent_ms()
         unanswered_ms = silent_ms - RENEW_MS
-        unanswered = [f"{one}:{unanswered_ms}" for one in self.server.lines if unanswered_ms >= UNANSWERED_MS]
+        unanswered = [f"{one}:{unanswered_ms}" for one in self.server.lines if unanswered_ms >= RENEW_MS]
         revoked = ",".join(self._excluded_ids) if silent_ms > REVOKED_MS else ""
         replicas = [one for one in self._cluster.plane.synced(0) if self.server.is_serving]
         return replace(
