@@ -169,6 +169,18 @@ def test_a_replica_that_exits_while_no_operator_runs_pauses_no_write(fault: str)
     assert max(pair.pause_ms(), pair.pause_ms()) <= UNINTERRUPTED_MS
 
 
+@pytest.mark.parametrize(("cut_ms", "is_excluded"), [(2_500, False), (LONG_MS, True)])
+def test_a_replica_that_answers_the_operator_is_excluded_only_after_the_node_timeout(
+    cut_ms: int, is_excluded: bool
+) -> None:
+    pair = Pair()
+    began_ms = pair.world.now_ms
+    pair.block(pair.near, pair.far)
+    pair.world.run(cut_ms)
+    assert (pair.states() != ["Armed", "Armed"]) == is_excluded
+    assert pair.writers.longest_pause_ms(0, began_ms) <= UNINTERRUPTED_MS
+
+
 @pytest.mark.parametrize(("cut_ms", "is_excluded"), [(4_000, False), (LONG_MS, True)])
 def test_a_master_with_a_symptom_loses_its_replica_only_to_a_lasting_cut(
     cut_ms: int, is_excluded: bool

@@ -61,7 +61,8 @@ class Partition:
         stuck = [shard for shard, one in masters if is_due and self._is_stuck(shard, one)]
         for side in sorted(filter(self._explains_all, self._sides()), key=self._cost):
             if any(one not in side for one in starving):
-                return side
+                # A witness that answers the operator may only be behind a lossy link.
+                return side if is_due or side <= self.lost else frozenset()
             if self._can_fence(side):
                 if any(self._survives(shard, side) for shard in stuck):
                     return side
