@@ -46,6 +46,7 @@ class CountingWorld(World):
     def __init__(self, seed):
         super().__init__(seed)
         self.kernel = Kernel()
+        self.stream_delay_ms = 0  # Of the replication streams alone.
 
     def create_node(self, host, config, random):
         node = super().create_node(host, config, random)
@@ -58,6 +59,8 @@ class CountingWorld(World):
         return self.losses_drawn * RETRANSMISSION_MS
 
     def _across(self, near, far, event):
+        if self.stream_delay_ms and getattr(near.link, "is_replica", False):
+            far.deliver_ms = max(far.deliver_ms, self.now_ms + self.stream_delay_ms)
         super()._across(near, far, event)
         is_linked = self.are_linked(near.address, far.address)
         self.kernel.delivered[near] += is_linked
@@ -153,6 +156,23 @@ def test_a_master_behind_a_service_hands_over_only_while_an_operator_can_move_th
     stage.lead()
     stage.work(15_000)
     assert (len(stage.masters), stage.lost()) == (2, [])
+
+
+@pytest.mark.parametrize("obstacle", ["excluded", "behind"])
+def test_a_sick_master_pauses_no_write_for_a_replica_that_cannot_take_over(obstacle):
+    stage = Ward(1, "pair")
+    if obstacle == "excluded":
+        stage.operator.can_write_status = False
+        replica_id = stage.cluster(stage.replicas_of(0)[0]).topology.myself.node_id
+        stage.must(stage.master, "REDOUBT", "WITNESSES", 99, 1, "EXCLUDE", replica_id)
+    else:
+        for delay_ms in range(500, 10_001, 500):  # The replica makes progress throughout.
+            stage.world.stream_delay_ms = delay_ms
+            stage.work(500)
+    stage.afflict("disk", [stage.master])
+    stage.work(17_000)
+    master = stage.cluster(stage.master)
+    assert (master.health.sickness, master.manual_failover.is_in_progress) == ("slow-disk", False)
 
 
 def test_a_master_of_cluster_clients_hands_over_without_an_operator():

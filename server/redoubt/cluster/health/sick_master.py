@@ -167,6 +167,8 @@ class SickMaster:
     def _is_healthier(self, replica: ClusterNode) -> bool:
         if replica.is_suspected or replica.is_gone or replica.flags & NOFAILOVER:
             return False
+        if replica.node_id in self.topology.witnesses.excluded_ids:
+            return False  # Writes would pause for an election in which this master cannot vote.
         losses, is_for_disk = self.network.losses_to(replica), self.sickness == SLOW_DISK
         fitness = self.state.replication.fitness_of(replica.node_id)
         if is_for_disk:
