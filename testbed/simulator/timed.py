@@ -93,20 +93,21 @@ class TimedWorld(PodWorld):
         self.processes: dict[Host, TimedProcess] = {}
         self._suspender = Suspender()
         self._waiting: dict[Thread, TimedProcess] = {}
-        self._handlers: list[tuple[Row, Handler]] = []
+        self._handlers: list[tuple[Row, Handler, bool]] = []
         self._is_starting = False
 
     def __enter__(self) -> Self:
         for row in all_rows():
             if row.name in (SLOW_COMMAND, "append"):
-                self._handlers.append((row, row.run))
+                self._handlers.append((row, row.run, row.is_timed))
                 row.run = partial(self._run_command, row.run, row.name == SLOW_COMMAND)
+                row.is_timed |= row.name == SLOW_COMMAND  # as for each command whose work can grow
         return self
 
     def __exit__(self, *_: object) -> None:
         self._suspender.close()
-        for row, handler in self._handlers:
-            row.run = handler
+        for row, handler, is_timed in self._handlers:
+            row.run, row.is_timed = handler, is_timed
 
     def create_process(self, host: Host) -> TimedProcess:
         self.processes[host] = TimedProcess(self, host)

@@ -10,7 +10,8 @@ from pathlib import Path
 import pytest
 
 from tests.marks import SLOW_MODULE
-from tests.sim.life.transcripts import FOLDER, replay
+from tests.sim.life.runs import play
+from tests.sim.life.transcripts import FOLDER, replay, steps_of
 from tests.sim.seeds import seeds
 
 pytestmark = SLOW_MODULE
@@ -22,3 +23,10 @@ def test_a_transcript_has_its_expected_output(path: Path, seed: int) -> None:
     expected = path.read_text()
     assert "FAILED" not in expected
     assert replay(expected, seed) == expected
+
+
+@pytest.mark.parametrize("path", sorted(FOLDER.glob("regressions/*.txt")), ids=lambda path: path.stem)
+@pytest.mark.parametrize("seed", seeds(10))
+def test_steps_that_once_failed_pass_all_checks(path: Path, seed: int) -> None:
+    """The outcome of these races depends on the seed, so the files have no expected output."""
+    assert play(steps_of(path.read_text(), seed)).violation is None

@@ -1,6 +1,6 @@
 """One simulation of a cluster's life: random specs, workloads, operations and overlapping faults.
 
-    python -m tests.sim.life --seeds 100 --first 0      check seeds, and print the shortest failing transcripts
+    python -m tests.sim.life --seeds 100 --first 0      check seeds, and shrink those that fail
     python -m tests.sim.life --only 17 --log            check one seed, and print all logs
     python -m tests.sim.life --play FILE [--rewrite]    play transcripts, and update their expected output
 
@@ -14,10 +14,12 @@ import gc
 import logging
 import time
 from collections import Counter
+from collections.abc import Iterator
+from itertools import count, islice
 from pathlib import Path
 
 from testbed.simulator.hash_seed import pin_hash_seed
-from tests.sim.life.runs import draw, play, shrink, undrawn_pairs
+from tests.sim.life.runs import DRAWN, draw, play, shrink, undrawn_pairs
 from tests.sim.life.transcripts import replay, transcript_of
 
 PAIRS_SHOWN_MAX = 20
@@ -29,8 +31,16 @@ def main() -> None:
     add("--seeds", type=int, default=100, help="Number of seeds.")
     add("--first", type=int, default=0, help="First seed.")
     add("--only", type=int, nargs="+", metavar="SEED", help="Run these seeds instead of a range.")
+    add(
+        "--with",
+        dest="names",
+        nargs="+",
+        choices=DRAWN,
+        metavar="STEP",
+        help="Skip seeds without any of these steps.",
+    )
     add("--no-shrink", action="store_true", help="Print only one line for each failed seed.")
-    add("--stop", action="store_true", help="Stop at the first failed seed.")
+    add("--stop", action="store_true", help="Stop at the first failure.")
     add("--porcupine", action="store_true", help="Also check synchronous shards with Porcupine.")
     add("--play", type=Path, nargs="+", metavar="FILE", help="Play transcripts with the seed in --first.")
     add("--rewrite", action="store_true", help="Replace the expected output in the files of --play.")
@@ -56,12 +66,20 @@ def _play_files(options: argparse.Namespace) -> int:
             failures += not options.rewrite
             if options.rewrite:
                 path.write_text(actual)
+            elif options.stop:
+                break
     return failures
+
+
+def _seeds(options: argparse.Namespace) -> Iterator[int]:
+    for seed in count(options.first):
+        if not options.names or any(one.name in options.names for one in draw(seed)):
+            yield seed
 
 
 def _check_seeds(options: argparse.Namespace) -> int:
     failures, overlaps, deliveries, runs = Counter[str](), Counter[int](), 0, []
-    for seed in options.only or range(options.first, options.first + options.seeds):
+    for seed in options.only or islice(_seeds(options), options.seeds):
         runs.append(steps := draw(seed))
         outcome = play(steps, options.porcupine)
         deliveries += outcome.deliveries

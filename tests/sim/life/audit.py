@@ -5,6 +5,7 @@ The rules are the table in docs/concepts/high-availability.md, and `DataLost` in
 
 - A write that every member had, or that was synchronous, may be lost only if a fault destroyed its last copy.
 - Any other write may be lost only if a fault hit its master while the replication could be behind.
+  If the replicas were stale, the shard must wait for the master's AOF instead.
 - `DataLost` must report a lost write that the operator had time to see, or that a diverged file has and that
   was not in transit. `DataLost` must be false if no write was lost.
 """
@@ -142,6 +143,8 @@ class Audit:
                     raise Violation("loss", f"{write} is lost, although a copy always existed")
             elif not self._was_at_risk(write):
                 raise Violation("loss", f"{write} is lost, although no fault allows that")
+            elif self._had_to_wait(journal, write):
+                raise Violation("loss", f"{write} is lost to a stale replica, although its AOF has returned")
         for write in lost:
             reason = self._reason_to_report(write)
             if reason and not self.cluster.holds("DataLost"):
@@ -166,6 +169,18 @@ class Audit:
         has_fault = any(one.effect in (Effect.PROCESS, Effect.MACHINE, Effect.LAG) for one in causes)
         is_hit = any(map(stops_master, causes)) and any(map(delays_stream, causes))
         return is_hit and (has_fault or write in self._destroyed)
+
+    def _had_to_wait(self, journal: Journal, write: Write) -> bool:
+        """Return whether every replica was stale, so that the shard had to wait for the master's AOF."""
+        if self.layout.persistence != "aof" or self.layout.volumes != "network":
+            return False
+        last = next(one for one in reversed(journal.acknowledged) if one.process is write.process)
+        has_disk_fault = any(one.disk for one in self.disturbances.history)
+        return (
+            write in self._witnessed
+            and last.acknowledged_ms - write.acknowledged_ms > NOTICE_MS
+            and not has_disk_fault
+        )
 
     def _reason_to_report(self, write: Write) -> str:
         if self.layout.is_synchronous:

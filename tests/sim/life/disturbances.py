@@ -65,6 +65,7 @@ class Disturbance:
     began_ms: int = 0
     ended_ms: int = NEVER
     settled_ms: int = NEVER
+    hits_master: bool = False
     has_majority_outside: bool = False  # Most voters were outside the failure domain at the start.
 
 

@@ -1,7 +1,7 @@
 """The end of every run: repair, recover, compare the data with the model, and expose hidden damage.
 
-A cluster must recover without a person. Only a synchronous shard may ask for a decision, and then its hint
-must work. Finally the members save and are killed, and the data must not change.
+A cluster must recover without a person, apart from the cases in `hints.py`. Finally the members save and are
+killed, and the data must not change.
 """
 
 from __future__ import annotations
@@ -12,8 +12,8 @@ from typing import Final
 
 from redoubt.data.keyspace.digest import dataset_digest
 from redoubt.resp.replies import ErrorReply
-from redoubt_operator.model.names import ANNOTATION_ACCEPT_DATA_LOSS
 from tests.sim import linearizability, porcupine
+from tests.sim.life.hints import follow_hints
 from tests.sim.life.life import SAMPLE_MS, Life
 from tests.sim.life.model import SHORT_TTL_MS, Journal
 from tests.sim.life.script import Step, Violation
@@ -47,25 +47,20 @@ def end(life: Life, uses_porcupine: bool = False) -> None:
 
 
 def _reaches(life: Life, condition: Callable[[], bool], limit_ms: int) -> bool:
-    for _ in range(limit_ms // SAMPLE_MS):
-        if condition():
-            return True
+    end_ms = life.world.now_ms + limit_ms
+    while not condition():
+        if life.world.now_ms >= end_ms:
+            return False
         life.world.run(SAMPLE_MS)
-    return condition()
+    return True
 
 
 def _recover(life: Life) -> None:
     cluster, began_ms = life.cluster, life.world.now_ms
-    followed: set[int] = set()
 
     def has_recovered() -> bool:
-        for blocker in cluster.blockers() if life.world.now_ms > began_ms + PATIENCE_MS else ():
-            is_asked = ANNOTATION_ACCEPT_DATA_LOSS in blocker["hint"] and blocker["shard"] not in followed
-            if is_asked and life.layout.durability != "asynchronous":
-                followed.add(blocker["shard"])
-                cluster.annotate(ANNOTATION_ACCEPT_DATA_LOSS, f"{blocker['shard']} {life.world.now_ms}")
-                life.output.append(f"a person follows the hint of {blocker['reason']}")
-                life.world.run(2_000)
+        if life.world.now_ms > began_ms + PATIENCE_MS:
+            follow_hints(life)
         is_calm = not life.disturbances.active() and life.disturbances.is_operator_working()
         return is_calm and cluster.has_recovered()
 

@@ -1,7 +1,8 @@
 """The promises of the manual that hold during a run, and the conditions under which each one applies.
 
 - Without a fault, no client sees a closed connection or an error.
-- Writes continue while only the operator, a clock, a slow disk or a lagging replica has a fault.
+- Writes continue while only the operator, a clock, a slow disk or a lagging replica has a fault, and
+  after the crash of one replica.
 - Writes return after the loss of one failure domain, in every shard that has a current copy elsewhere.
 - `ReplicationHealthy` is false while a replica is far behind.
 """
@@ -85,6 +86,9 @@ class Promises:
             return all(one.effect is Effect.CONTROL or one.drift_percent for one in causes)
         if len(causes) == 1 and causes[0].effect is Effect.PLANNED:
             return layout.replicas > 0
+        faults = [one for one in causes if one.effect is not Effect.CONTROL]
+        if len(faults) == 1 and faults[0].step.name == "kill" and not faults[0].hits_master:
+            return len(faults[0].victims) == 1
         return all(one.effect in (*GENTLE, Effect.LAG) for one in causes)
 
     def _check_writes_continue(self, journal: Journal) -> None:

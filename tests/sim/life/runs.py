@@ -74,7 +74,8 @@ def draw(seed: int) -> list[Step]:
 def _draw_names(random: Random, layout: Layout) -> list[str]:
     allowed = [name for name in DRAWN if KINDS[name].applies(layout)]
     weights = [KINDS[name].weight for name in allowed]
-    swarm = random.choices(allowed, weights, k=random.choice((2, 3, 4, 6, 9, 60)))
+    size = random.choice((2, 3, 4, 6, 9, None))
+    swarm = allowed if size is None else random.choices(allowed, weights, k=size)
     names = [random.choice(OPENINGS)] if random.random() < OPENING_SHARE else []
     for _ in range(random.choice((2, 2, 3, 3, 4, 5, 7, 9, STEPS_MAX - 1))):
         since_repair = " ".join(names).rpartition("repair")[2].split()

@@ -129,6 +129,13 @@ def replace_leader(life: Life, step: Step) -> None:
     life.disturbances.begin(step, Disturbance(Effect.CONTROL), TAKEOVER_MS)
 
 
+def double_leader(life: Life, step: Step) -> None:
+    """Start a new leader while the old one keeps running. The servers must refuse the old one."""
+    if life.disturbances.is_operator_working():
+        life.cluster.lead()
+        life.disturbances.begin(step, Disturbance(Effect.CONTROL), 0)
+
+
 def pause_leader(life: Life, step: Step) -> None:
     """Freeze the leader between its next plan and the actions, which it performs beside its successor."""
     life.cluster.operator.pause_before_next_write(TAKEOVER_MS + step.number("takes"))
@@ -287,6 +294,7 @@ def _begin(life: Life, step: Step, disturbance: Disturbance, duration_ms: int | 
     outside = {one.address for one in cluster.pods_on(set(cluster.zones) - disturbance.machines)}
     is_total = step.name not in ("cut-link", "blind-operator", "lose-packets")
     disturbance.has_majority_outside = is_total and 2 * len(outside.intersection(voters)) > len(voters)
+    disturbance.hits_master = any(map(cluster.is_serving_master, disturbance.victims))
     return life.disturbances.begin(step, disturbance, duration_ms)
 
 
@@ -325,16 +333,16 @@ PODS: Final[Choices] = {**ON, "scope": (None, None, None, None, "shard", "all")}
 DIRECTION: Final[Choices] = {"only": (None, None, None, "in", "out")}
 
 KINDS: Final[dict[str, Kind]] = {
-    "kill": Kind(kill, {**PODS, "for": (None, None, 1_500, 4_000, 9_000)}, 4),
+    "kill": Kind(kill, {**PODS, "for": (None, None, 1_500, 4_000, 9_000)}, 7),
     "force-delete": Kind(force_delete, PODS),
-    "freeze": Kind(freeze, {**ON, "at": ("idle", *POINTS), "for": (1_000, 2_500, 5_000, 9_000, None)}, 3),
-    "power-off": Kind(partial(on_machines, is_off=True), MACHINES, 4),
+    "freeze": Kind(freeze, {**ON, "at": ("idle", *POINTS), "for": (1_000, 2_500, 5_000, 9_000, None)}, 5),
+    "power-off": Kind(partial(on_machines, is_off=True), MACHINES, 7),
     "lose-node": Kind(lose_node, ON),
-    "isolate": Kind(isolate, {**MACHINES, **DIRECTION}, 4),
+    "isolate": Kind(isolate, {**MACHINES, **DIRECTION}, 7),
     "cut-link": Kind(cut_link, {**MACHINES, **DIRECTION, "peer": (None, None, 1, 2)}, 2),
     "blind-operator": Kind(blind_operator, MACHINES),
     "lose-packets": Kind(lose_packets, {**ON, "percent": (10, 30, 30), **LASTING}, reaction_ms=22_000),
-    "stop-proxy": Kind(partial(on_machines, has_no_proxy=True), {**ON, **LASTING}),
+    "stop-proxy": Kind(partial(on_machines, has_no_proxy=True), {**ON, **LASTING}, 2),
     "lag": Kind(
         lag,
         {"on": ("replica",), "scope": (None, "shard", "shard"), "for": (None, None, 20_000)},
@@ -345,7 +353,7 @@ KINDS: Final[dict[str, Kind]] = {
     "slow-disk": Kind(
         partial(on_machines, effect=Effect.MILD, disk="slow"),
         {**ON, "for": (None, 25_000)},
-        3,
+        5,
         reaction_ms=22_000,
         applies=lambda layout: layout.persistence == "aof",
     ),
@@ -365,12 +373,13 @@ KINDS: Final[dict[str, Kind]] = {
     "slow-write": Kind(
         slow_write,
         {"on": ("master",), "form": ("script", "function", "transaction"), "takes": (600, 3_000, 8_000)},
-        2,
+        3,
         is_fault=False,
     ),
     "slow-command": Kind(
         slow_write, {"on": ("master",), "form": ("plain",), "takes": (800,)}, is_fault=False
     ),
+    "double-leader": Kind(double_leader),
     "repair": Kind(repair, weight=2, is_fault=False),
     "workload": Kind(workload, weight=0, is_fault=False),
     "wait": Kind(wait, weight=0, is_fault=False),

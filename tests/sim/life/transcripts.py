@@ -26,15 +26,23 @@ OUTPUT: Final = "> "
 END: Final = "end"
 
 
+def steps_of(text: str, seed: int = 0) -> list[Step]:
+    """Return the steps of a transcript. A seed in its text takes precedence."""
+    first, *others = [parse_step(line) for line in _without_output(text) if _is_step(line)]
+    return [Step(first.name, {"seed": seed, **first.arguments}), *others]
+
+
 def replay(text: str, seed: int = 0) -> str:
     """Play a transcript, and return it with the actual output."""
-    lines = [line for line in text.splitlines() if not line.startswith(OUTPUT) and line != END]
-    first, *others = [parse_step(line) for line in lines if _is_step(line)]
-    return _with_output(lines, play([Step(first.name, {"seed": seed, **first.arguments}), *others]))
+    return _with_output(_without_output(text), play(steps_of(text, seed)))
 
 
 def transcript_of(steps: list[Step], outcome: Outcome) -> str:
     return _with_output([str(one) for one in steps], outcome)
+
+
+def _without_output(text: str) -> list[str]:
+    return [line for line in text.splitlines() if not line.startswith(OUTPUT) and line != END]
 
 
 def _is_step(line: str) -> bool:

@@ -1,0 +1,37 @@
+"""A person who follows the hints of the blockers, in the cases for which the manual asks for one.
+
+- A synchronous shard without a proof needs the annotation that accepts a loss.
+- A shard whose only copies were on the local volumes of lost nodes needs those volumes retired.
+
+The audit judges the result, so a hint that destroys a last copy fails the run.
+"""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+from typing import Final
+
+from redoubt_operator.model.names import ANNOTATION_ACCEPT_DATA_LOSS
+from tests.sim.life.life import Life
+
+RETIRE: Final = re.compile(r"kubectl label pvc (\S+) redoubt.dev/retired=true")
+# A person reads the status again after this time.
+READ_AGAIN_MS: Final = 5_000
+
+
+def follow_hints(life: Life) -> None:
+    cluster, volumes = life.cluster, life.cluster.kubernetes.volumes
+    for blocker in cluster.blockers():
+        claims = [one for one in RETIRE.findall(blocker["hint"]) if one in volumes]
+        if ANNOTATION_ACCEPT_DATA_LOSS in blocker["hint"] and life.layout.durability != "asynchronous":
+            cluster.annotate(ANNOTATION_ACCEPT_DATA_LOSS, f"{blocker['shard']} {life.world.now_ms}")
+        elif claims and all(volumes[one][0].uid in cluster.kubernetes.stranded() for one in claims):
+            for name in claims:
+                volumes[name] = (replace(volumes[name][0], is_retired=True), volumes[name][1])
+            cluster.kubernetes.changes += 1
+        else:
+            continue
+        life.output.append(f"a person follows the hint of {blocker['reason']}")
+        life.world.run(READ_AGAIN_MS)
+        return
