@@ -1,7 +1,7 @@
 """The rules of managed mode: unassigned nodes, eligible successors and refused commands.
 
 These clusters have no operator, so the tests send its commands. `test_with_operator.py` and
-`test_schedules.py` include the planner.
+`test_life.py` include the planner.
 """
 
 from __future__ import annotations

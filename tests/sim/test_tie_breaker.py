@@ -18,7 +18,6 @@ from redoubt_operator.model.names import ANNOTATION_PAUSED
 from redoubt_operator.resource.failover import Failover
 from tests.marks import SLOW_MODULE
 from tests.sim.machines import CONTROL_PLANE, Machines
-from tests.sim.node_schedules import Schedule
 from tests.sim.seeds import seeds
 from tests.sim.shards import fields_of
 
@@ -60,15 +59,14 @@ def recover(stage: Machines, lost: list[str], limit_ms: int) -> None:
     assert [one for one in stage.writers.missing(began_ms) if one.address not in lost] == []
 
 
-@pytest.mark.parametrize("seed", seeds(20, test=4))
-def test_any_single_fault_leaves_one_writer_and_ends_with_writes(seed: int) -> None:
-    Schedule(seed).play()
-
-
 def test_a_cut_link_excludes_the_side_whose_master_still_has_a_replica() -> None:
-    schedule = Schedule(206)
-    assert schedule.name == "2x2 aaa {} link ['machine-2'] replaced"
-    schedule.play()
+    stage = Machines(206, 2, 1, "aaa")
+    first, second = ([stage.machine_of(stage.master_of(shard))] for shard in range(2))
+    assert [stage.machine_of(stage.replicas_of(0)[0])] == second
+    assert [stage.machine_of(stage.replicas_of(1)[0])] not in (first, second)
+    stage.block(first, second)
+    stage.block(second, first)
+    recover(stage, stage.addresses_on(second), WITHOUT_LEADER_MS)
 
 
 @pytest.mark.parametrize("seed", seeds(4))

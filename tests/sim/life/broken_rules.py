@@ -1,0 +1,224 @@
+"""Measure the simulation: break one failover rule at a time, and count the rules for which a seed fails.
+
+    python -m tests.sim.life.broken_rules [--seeds 300] [NAME ...]
+
+Each rule is a small replacement in a copy of the source. Only drawn seeds count, and no transcript. A seed
+counts only if it passes without the replacement. The `seed` of a rule is tried first, which saves time.
+"""
+
+from __future__ import annotations
+
+import argparse
+import os
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final
+
+ROOT: Final = Path(__file__).parents[3]
+CAUGHT_MIN: Final = 27
+FAILED_SEED: Final = re.compile(r"^Seed (\d+): (.*)", re.MULTILINE)
+
+GATE: Final = "server/redoubt/cluster/failover/write_gate.py"
+LEASE: Final = "server/redoubt/cluster/failover/witness_lease.py"
+CLUSTER: Final = "server/redoubt/cluster/"
+REPLICATION: Final = "server/redoubt/replication/"
+PLANNER: Final = "operator/redoubt_operator/plan/failover/"
+
+
+@dataclass(frozen=True, slots=True)
+class BrokenRule:
+    """The replacement of a text that occurs once in a file."""
+
+    name: str
+    path: str
+    old: str
+    new: str
+    seed: int = 0
+
+
+RULES: Final = (
+    # The write gate and the lease.
+    BrokenRule("scripts-pass-the-gate", GATE, "flags & (WRITE | MAY_REPLICATE) or", "flags & WRITE or"),
+    BrokenRule("late-replies-leave", GATE, "late.hold()", "pass"),
+    BrokenRule("held-replies-survive-a-demotion", GATE, "if myself.is_replica:\n", "if False:\n"),
+    BrokenRule("the-gate-stays-closed", GATE, "if not self.is_closed:\n            return\n", "return\n"),
+    BrokenRule("the-lease-never-ends", LEASE, "_MS) + WITNESS_LEASE_MS", "_MS) + 100 * WITNESS_LEASE_MS"),
+    BrokenRule("witnesses-revoke-at-once", LEASE, "node.created_ms) > REVOKED_MS", "node.created_ms) >= 0"),
+    BrokenRule(
+        "a-refusal-releases-new-clients", LEASE, "(node, dialed_ms, now_ms)", "(node, FOREVER_MS, now_ms)"
+    ),
+    BrokenRule("an-exited-witness-is-needed", LEASE, "if node.has_hung_up:", "if False:"),
+    BrokenRule(
+        "long-work-starves-the-bus", "server/redoubt/hooks/long_work.py", "process.send_heartbeat()", "pass"
+    ),
+    # Elections and switchovers.
+    BrokenRule(
+        "one-vote-is-a-majority",
+        CLUSTER + "model/topology.py",
+        "len(self._owning)) // 2 + 1",
+        "len(self._owning)) // 2 or 1",
+    ),
+    BrokenRule(
+        "a-majority-needs-every-voter",
+        CLUSTER + "model/topology.py",
+        "len(self._owning)) // 2 + 1",
+        "len(self._owning)) or 1",
+    ),
+    BrokenRule(
+        "an-empty-replica-is-elected",
+        CLUSTER + "cluster.py",
+        "await_role and not self.state.replication.is_synced:",
+        "await_role and False:",
+    ),
+    BrokenRule(
+        "a-restarted-master-resumes",
+        CLUSTER + "managed/role.py",
+        "elif self._has_shard_peers():",
+        "elif False:",
+    ),
+    BrokenRule(
+        "a-switchover-skips-the-offset",
+        CLUSTER + "failover/manual_failover.py",
+        " and replication.offset >= self.final_offset",
+        "",
+    ),
+    BrokenRule(
+        "voters-accept-a-stale-replica",
+        CLUSTER + "failover/stale_copy.py",
+        "if may_return and _prefers",
+        "if False and _prefers",
+    ),
+    BrokenRule(
+        "a-switchover-needs-no-operator",
+        CLUSTER + "health/sick_master.py",
+        "if not is_attended and",
+        "if False and",
+    ),
+    # Replication and the reports of a loss.
+    BrokenRule(
+        "a-moving-replica-is-in-sync", REPLICATION + "in_sync.py", "self._trail.lag_ms(peer.ack_offset)", "0"
+    ),
+    BrokenRule(
+        "a-restart-hides-a-loss",
+        REPLICATION + "coordinator.py",
+        "self.replica.unreplicated_write.read()",
+        "pass",
+    ),
+    BrokenRule(
+        "diverged-writes-are-dropped",
+        REPLICATION + "replica.py",
+        "if self.state.cluster is None or not any(",
+        "if True or not any(",
+    ),
+    BrokenRule(
+        "synchronous-replies-do-not-wait",
+        REPLICATION + "commits.py",
+        "was_full: bool) -> bool:\n",
+        "was_full: bool) -> bool:\n        return False\n",
+    ),
+    # The planner.
+    BrokenRule(
+        "promotion-needs-no-fence", PLANNER + "next_master.py", "if not death and not is_fenced:", "if False:"
+    ),
+    BrokenRule(
+        "no-promotion-without-votes", PLANNER + "next_master.py", "    if not missing:\n", "    if True:\n"
+    ),
+    BrokenRule(
+        "a-stale-replica-is-promoted",
+        PLANNER + "next_master.py",
+        "if not shard.is_synchronous and (newer",
+        "if False and (newer",
+    ),
+    BrokenRule(
+        "an-empty-restart-is-unreported",
+        PLANNER + "next_master.py",
+        "    if not shard.loss_recorded:\n",
+        "    if False:\n",
+    ),
+    BrokenRule(
+        "unseen-copies-are-ignored",
+        PLANNER + "next_master.py",
+        "if candidate is None and not shard.is_complete:",
+        "if False:",
+    ),
+    BrokenRule(
+        "the-oldest-copy-wins",
+        PLANNER + "evidence.py",
+        "-copy.data_epoch, -copy.offset, -copy.keys",
+        "copy.data_epoch, copy.offset, copy.keys",
+    ),
+    BrokenRule(
+        "an-unreachable-master-is-dead",
+        PLANNER + "evidence.py",
+        'in owner_ids):\n            return ""',
+        'in owner_ids):\n            return "silent"',
+    ),
+    BrokenRule(
+        "a-fence-needs-no-revocation",
+        PLANNER + "fenced.py",
+        "    wanted = record.witnesses(entry)\n",
+        "    return State.FENCED\n",
+    ),
+    BrokenRule(
+        "no-side-is-excluded",
+        PLANNER + "tie_breaker.py",
+        "if side := partition.losing_side():",
+        "if side := frozenset():",
+    ),
+    BrokenRule(
+        "no-member-is-readmitted",
+        PLANNER + "tie_breaker.py",
+        "entries = _readmit(view, record, draft)",
+        "entries = list(record.entries)",
+    ),
+)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(
+        description="Count the broken failover rules that the simulation catches."
+    )
+    parser.add_argument("names", nargs="*", metavar="NAME", help="Break only these rules.")
+    parser.add_argument("--seeds", type=int, default=300, help="Number of seeds to try for each rule.")
+    options = parser.parse_args()
+    rules = [one for one in RULES if one.name in options.names or not options.names]
+    caught = 0
+    for rule in rules:
+        verdict = first_failure(rule, [rule.seed, *range(options.seeds)])
+        caught += bool(verdict)
+        print(f"{rule.name}: {verdict or 'SURVIVED'}", flush=True)
+    print(f"The simulation catches {caught} of {len(rules)} broken rules.")
+    raise SystemExit(int(len(rules) - caught > len(RULES) - CAUGHT_MIN))
+
+
+def first_failure(rule: BrokenRule, seeds: list[int]) -> str:
+    """Describe the first seed that fails only with the broken rule, or return "" if there is none."""
+    with tempfile.TemporaryDirectory() as folder:
+        for package in ("server/redoubt", "operator/redoubt_operator"):
+            shutil.copytree(ROOT / package, Path(folder, package))
+        path = Path(folder, rule.path)
+        path.write_text(path.read_text().replace(rule.old, rule.new))
+        while seeds and (failure := _run(Path(folder), seeds)):
+            seed = int(failure[1])
+            if not _run(ROOT, [seed]):
+                return f"seed {seed}, {failure[2][:160]}"
+            seeds = seeds[seeds.index(seed) + 1 :]
+    return ""
+
+
+def _run(source: Path, seeds: list[int]) -> re.Match[str] | None:
+    command = [sys.executable, "-m", "tests.sim.life", "--no-shrink", "--stop", "--only", *map(str, seeds)]
+    environment = os.environ | {"PYTHONPATH": f"{source / 'server'}{os.pathsep}{source / 'operator'}"}
+    result = subprocess.run(command, cwd=ROOT, env=environment, capture_output=True, text=True, check=False)
+    failure = FAILED_SEED.search(result.stdout)
+    assert failure or not result.returncode, result.stderr
+    return failure
+
+
+if __name__ == "__main__":
+    main()

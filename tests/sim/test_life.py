@@ -1,0 +1,137 @@
+"""A sample of the simulation in `life/`, and tests of the simulation itself.
+
+`python -m tests.sim.life --seeds 3000` is the long run.
+"""
+
+from __future__ import annotations
+
+import pytest
+
+from testbed.simulator.sockets import SocketWorld
+from testbed.simulator.timed import POINTS
+from tests.marks import SLOW_MODULE
+from tests.sim.life import runs
+from tests.sim.life.broken_rules import ROOT, RULES, BrokenRule
+from tests.sim.life.clients import Clients
+from tests.sim.life.cluster import Cluster
+from tests.sim.life.layout import Layout, layout_of
+from tests.sim.life.model import SHAPES, Journal, Write
+from tests.sim.life.runs import FAULTS_MAX, Outcome, draw, play, shrink, undrawn_pairs
+from tests.sim.life.script import Step, Violation, parse_step
+from tests.sim.life.steps import KINDS
+
+pytestmark = SLOW_MODULE
+PAIR = Layout(topology="Replicated", shards=1)
+LONG_RUN = range(3_000)
+
+
+@pytest.mark.parametrize("seed", range(1, 5))
+def test_a_random_life_passes_all_checks(seed: int) -> None:
+    assert play(draw(seed)).violation is None
+
+
+def test_the_long_run_draws_every_pair_of_steps_and_overlaps_seven_faults() -> None:
+    drawn = [draw(seed) for seed in LONG_RUN]
+    periods = [
+        part.split() for steps in drawn for part in " ".join(one.name for one in steps[1:]).split("repair")
+    ]
+    assert undrawn_pairs(drawn) == []
+    assert max(sum(KINDS[name].is_fault for name in names) for names in periods) == FAULTS_MAX
+
+
+def test_a_pair_with_a_repair_between_its_steps_is_not_drawn() -> None:
+    missing = undrawn_pairs([[Step("kill"), Step("lag"), Step("repair"), Step("drain")]])
+    assert ("kill", "lag") not in missing
+    assert {("lag", "kill"), ("lag", "drain")} <= set(missing)
+
+
+def test_steps_survive_their_text_form() -> None:
+    for seed in range(50):
+        steps = draw(seed)
+        assert [parse_step(str(one)) for one in steps] == steps
+        assert layout_of(steps[0]).step() == steps[0]
+
+
+def test_shrinking_keeps_only_what_the_same_check_needs(monkeypatch: pytest.MonkeyPatch) -> None:
+    def fail_after_kill(steps: list[Step]) -> Outcome:
+        is_killed = any(one.name == "kill" and one.word("scope") for one in steps)
+        return Outcome(violation=Violation("loss" if is_killed else "recovery", ""))
+
+    monkeypatch.setattr(runs, "play", fail_after_kill)
+    lines = ["cluster zones=ab", "lag", "wait for=1s", "kill scope=shard for=2s", "drain"]
+    fewest = shrink([parse_step(one) for one in lines], Violation("loss", ""))
+    assert list(map(str, fewest)) == ["cluster", "kill scope=shard"]
+
+
+@pytest.mark.parametrize("rule", RULES, ids=lambda rule: rule.name)
+def test_a_broken_rule_still_applies_to_the_source(rule: BrokenRule) -> None:
+    source = (ROOT / rule.path).read_text()
+    assert source.count(rule.old) == 1
+    compile(source.replace(rule.old, rule.new), rule.path, "exec")
+
+
+# The simulator.
+
+
+@pytest.mark.parametrize("point", POINTS)
+def test_a_frozen_master_has_done_only_the_work_before_its_point(point: str) -> None:
+    with SocketWorld(0) as world:
+        cluster, replies = Cluster(PAIR, world), []
+        master, (replica,) = cluster.master_of(0), cluster.replicas_of(0)
+        connection = Clients(cluster).connect(master)
+        world.run(10)
+        world.freeze(master, point)
+        connection.send([[b"APPEND", b"key", b"x"]], replies.append)
+        world.run(1_000)
+        has_key = [len(cluster.cluster(one).state.keyspaces[0]) == 1 for one in (master, replica)]
+        assert has_key == [point not in ("idle", "command"), point in ("check", "replies")]
+        assert replies == []
+        world.thaw(master)
+        world.run(100)
+        assert replies == [[1]]
+
+
+def test_a_slow_command_takes_its_time_on_the_master_and_again_on_the_replica() -> None:
+    with SocketWorld(0) as world:
+        cluster = Cluster(PAIR, world)
+        began_ms = world.now_ms
+        assert Clients(cluster).ask(cluster.master_of(0), [[b"DECRBY", b"key", b"700"]]) == [-700]
+        answered_ms = world.now_ms - began_ms
+        keyspace = cluster.cluster(cluster.replicas_of(0)[0]).state.keyspaces[0]
+        world.run_until(lambda: len(keyspace) == 1, 1_000)
+        assert (answered_ms // 100, (world.now_ms - began_ms) // 100) == (7, 14)
+
+
+# The model.
+
+
+def acknowledged(journal: Journal, write: Write) -> Write:
+    write.attempts, write.position = 1, 5 * (len(journal.acknowledged) + 1)
+    journal.acknowledge(write)
+    return write
+
+
+def test_the_model_finds_lost_repeated_and_refused_writes() -> None:
+    journal = Journal(0, "a")
+    first, second = (acknowledged(journal, journal.new_write(SHAPES[0])) for _ in range(2))
+    refused = journal.new_write(SHAPES[0])
+    refused.attempts, refused.is_refused = 1, True
+    assert journal.check_history(first.token + second.token) == []
+    assert journal.check_history(first.token) == [second]
+    for tail, text in ((first.token, "twice"), (refused.token, "refused")):
+        with pytest.raises(Violation, match=text):
+            journal.check_history(first.token + second.token + tail)
+    with pytest.raises(Violation, match="reordered"):
+        journal.check_history(second.token + first.token)
+
+
+def test_the_model_finds_half_a_transaction_and_a_key_that_returns() -> None:
+    journal = Journal(0, "a")
+    created = acknowledged(journal, journal.new_write(SHAPES[0]))
+    deleted = acknowledged(journal, journal.new_write(None, created.key))
+    assert journal.check_keys(created.token, {created.key}, False) == {created.key: SHAPES[0]}
+    assert journal.check_keys(created.token + deleted.token, set(), False) == {}
+    with pytest.raises(Violation, match="but not its key"):
+        journal.check_keys(created.token, set(), False)
+    with pytest.raises(Violation, match="deleted or lost key"):
+        journal.check_keys(created.token + deleted.token, {created.key}, False)
