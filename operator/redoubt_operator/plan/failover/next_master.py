@@ -17,6 +17,7 @@ from redoubt_operator.model.tie_breaker import read_record
 from redoubt_operator.model.timers import NODE_TIMEOUT_MS, RETURN_S
 from redoubt_operator.plan.core.conditions import CACHE_POLICIES, age_s, unavailable_s
 from redoubt_operator.plan.core.deletion_hints import deletion_hint, describe_copies
+from redoubt_operator.plan.core.draft import Blocker
 from redoubt_operator.plan.core.messages import counted, sentences
 from redoubt_operator.plan.core.staleness import is_stale, missed_write
 from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Shard
@@ -34,8 +35,7 @@ class Wait:
     """Promote no member yet."""
 
     evidence: str
-    blocker: BlockerReason | None = None  # The status shows the evidence and the hint under this reason.
-    hint: str = ""
+    blocker: Blocker | None = None  # What the status shows, if a user may have to act.
     is_loss: bool = False  # The status must record the evidence as a data loss before any promotion.
     is_brief: bool = False  # The wait ends within a few round trips.
 
@@ -161,7 +161,7 @@ def _copies_not_seen(view: ClusterView, shard: Shard, now_s: float) -> Wait:
         deletion_hint(shard, shard.unreachable, overdue),
     )
     text = f"Shard {shard.index} has no master and no replica in sync. {sentences(*shard.missing_copies)}"
-    return Wait(text, BlockerReason.COPIES_NOT_SEEN, hint)
+    return Wait(text, Blocker(BlockerReason.COPIES_NOT_SEEN, text, hint, shard.index, is_transient=True))
 
 
 def _named_successor(shard: Shard, candidate: Server, now_s: float) -> Server | None:
@@ -195,7 +195,7 @@ def _newest_copy(shard: Shard) -> Decision:
             f"({newest.status.out_of_sync})."
         )
         hint = f"To promote Pod {pod} and lose the writes that it lacks, send it {TAKEOVER}."
-        return Wait(text, BlockerReason.REPLICA_OUT_OF_SYNC, hint)
+        return Wait(text, Blocker(BlockerReason.REPLICA_OUT_OF_SYNC, text, hint, shard.index))
     if not shard.loss_recorded and (other := evidence.member_with_lost_write(shard, newest)):
         text = (
             f"The newest copy of shard {shard.index} is on Pod {pod}. It lacks writes that Pod "
@@ -267,7 +267,7 @@ def _newer_copy(
         f"{replica.pod.name}. Warning: the shard then loses the writes that this Pod lacks."
     )
     text = f"Shard {shard.index} has no master and no replica in sync. {text}"
-    return Wait(text, BlockerReason.NEWER_COPY_AWAITED, hint)
+    return Wait(text, Blocker(BlockerReason.NEWER_COPY_AWAITED, text, hint, shard.index, is_transient=True))
 
 
 def _is_ahead(master: MemberStatus, replica: MemberStatus) -> bool:
@@ -304,4 +304,5 @@ def _master_silent(view: ClusterView, shard: Shard, missing: int) -> Wait:
         f"The master of shard {shard.index} is unreachable. {obstacle}, the cluster cannot distinguish a "
         f"failed server from a network partition. {describe_copies(shard)}"
     )
-    return Wait(text, BlockerReason.MASTER_SILENT, deletion_hint(shard, shard.unreachable))
+    hint = deletion_hint(shard, shard.unreachable)
+    return Wait(text, Blocker(BlockerReason.MASTER_SILENT, text, hint, shard.index, is_transient=True))

@@ -4,9 +4,8 @@ The planner calls `promote` for each shard without a master. No other module pro
 """
 
 from redoubt_operator.model.actions import AddSlots, AssignMaster, ForceFailover, Forget, SetConfigEpoch
-from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.slots import format_slots
-from redoubt_operator.plan.core.draft import SOON_S, WAITING_S, Blocker, Draft, target
+from redoubt_operator.plan.core.draft import SOON_S, WAITING_S, Draft, target
 from redoubt_operator.plan.core.view import ClusterView, Shard
 from redoubt_operator.plan.failover.next_master import Assign, Elect, Wait, next_master
 from redoubt_operator.resource.spec import ClusterSpec
@@ -22,8 +21,7 @@ def promote(
             if wait.is_loss:
                 draft.losses[shard.index] = wait.evidence
             if wait.blocker is not None:
-                is_transient = wait.blocker is not BlockerReason.REPLICA_OUT_OF_SYNC
-                draft.block(Blocker(wait.blocker, wait.evidence, wait.hint, shard.index, is_transient))
+                draft.block(wait.blocker)
         case Elect(candidate, because, tie_break):
             assert candidate.status is not None
             master_id = candidate.status.master_id

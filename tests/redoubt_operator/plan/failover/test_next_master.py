@@ -94,7 +94,7 @@ def test_a_replica_that_reports_itself_stale_waits_for_the_aof_without_a_ledger(
     record(world, State.FENCED if is_fenced else State.ARMED, MASTER)
     assert isinstance(decide(world, witnesses_version=7), Elect)
     wait = decide(world, witnesses_version=7, stale=True)
-    assert isinstance(wait, Wait) and wait.blocker is BlockerReason.NEWER_COPY_AWAITED
+    assert isinstance(wait, Wait) and wait.blocker.reason is BlockerReason.NEWER_COPY_AWAITED
     assert f"volume {world.hosts[MASTER].pod.claim}." in wait.evidence
     world.now_s += RETURN_S
     assert isinstance(decide(world, witnesses_version=7, stale=True), Elect)
