@@ -91,9 +91,12 @@ class _Cluster:
     postponed_events: tuple[RecordEvent, ...] = ()
 
     def triage(self, wanted: Plan, stored: Mapping[str, Any], *, has_backlog: bool) -> Plan:
-        """Return the plan to run now: only its urgent part, or all of it with the postponed Events."""
+        """Return the plan to run now: only its urgent part, or all of it with the postponed Events.
+
+        A plan that has failed or repeats runs whole, so that no backlog can keep its status unwritten.
+        """
         earlier, self.postponed_events = self.postponed_events, ()
-        urgent = urgent_part(wanted, stored) if has_backlog else None
+        urgent = urgent_part(wanted, stored) if has_backlog and not self.rounds_alike else None
         if urgent is None:
             return replace(wanted, actions=(*earlier, *wanted.actions))
         events = (one for one in wanted.actions if isinstance(one, RecordEvent))

@@ -162,6 +162,11 @@ class Schedule:
                 return key
         return None
 
+    def occupy(self, key: Key) -> None:
+        """Count a key's worker again, unless its reconcile has failed in another task meanwhile."""
+        if key in self._working:
+            self.occupying.add(key)
+
     def _first_with_room(self, lane: Lane) -> Key | None:
         """Return the first key of a lane whose namespace may have another worker."""
         working = Counter(key.namespace for key in self.occupying)
@@ -277,12 +282,12 @@ class Workqueue:
 
         The reconcile then continues at once, even above the limit, so that its observation does not age.
         """
-        self._schedule.occupying.remove(key)
+        self._schedule.occupying.discard(key)
         self._woken.set()
         try:
             yield
         finally:
-            self._schedule.occupying.add(key)
+            self._schedule.occupy(key)
 
     def start(self) -> None:
         """Start the reconciles, which run until `stop`."""

@@ -67,6 +67,15 @@ def test_a_reconcile_occupies_a_worker_again_after_its_wait() -> None:
     run(scenario())
 
 
+def test_a_wait_that_outlives_its_failed_reconcile_occupies_no_worker() -> None:
+    schedule = Schedule()
+    schedule.add(KEY, 0, is_fast=True)
+    assert schedule.take(0) == KEY
+    schedule.failed(KEY, 0)
+    schedule.occupy(KEY)
+    assert not schedule.occupying
+
+
 def test_reports_of_masters_precede_failovers_and_failovers_precede_changes() -> None:
     schedule = Schedule()
     keys = {lane: Key("ns", lane.name) for lane in Lane}
@@ -161,5 +170,17 @@ def test_only_a_backlog_postpones_the_report_of_an_exclusion(has_backlog: bool) 
             assert w.reconciler.is_failing_over(KEY)
             await w.reconciler.reconcile(KEY)
             assert exclusion_events(w) == 1
+
+    run(scenario())
+
+
+def test_a_backlog_does_not_reduce_a_plan_that_has_failed_before() -> None:
+    async def scenario() -> None:
+        async with pair_without(0) as (w, _):
+            w.has_backlog = True
+            w.refuse("PATCH", f"{CLUSTER}/status")
+            for has_events in (False, True):
+                await w.reconciler.reconcile(KEY)
+                assert any(path.endswith("/events") for _, path in w.api.writes) == has_events
 
     run(scenario())
