@@ -22,6 +22,7 @@ AOF = {"persistence": {"mode": "aof"}, "storage": {"size": "1Gi"}}
 LAYOUTS = {
     "pair": (1, 1, {"topology": "Replicated"}),
     "synchronous": (1, 2, {"topology": "Replicated", "durability": {"mode": "Synchronous"}}),
+    "one shard": (1, 1, {}),
     "shards": (3, 1, {}),
 }
 
@@ -146,9 +147,11 @@ def test_nothing_moves_to_a_sick_replica(seed, layout, cause, is_shared):
     assert (stage.masters, "MasterSick" in stage.events()) == ([stage.master], is_shared)
 
 
-@pytest.mark.parametrize("cause", ["disk", in_proof("loss")])
-def test_a_master_behind_a_service_hands_over_only_while_an_operator_can_move_the_service(cause):
-    stage = Ward(1, "synchronous" if cause == "loss" else "pair")
+@pytest.mark.parametrize(
+    ("cause", "layout"), [("disk", "pair"), ("disk", "one shard"), in_proof("loss", "synchronous")]
+)
+def test_a_master_behind_a_service_hands_over_only_while_an_operator_can_move_the_service(cause, layout):
+    stage = Ward(1, layout)
     stage.operator.stop()  # Its connections stay open, as after the loss of its node.
     stage.afflict(cause, [stage.master])
     stage.work(25_000)

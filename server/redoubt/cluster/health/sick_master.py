@@ -5,7 +5,7 @@ and to most clients. Each replica reports its own fitness with its acknowledgeme
 replicas share the cause. The handover is a manual failover, which loses no write.
 
 The master decides, because the operator may be unable to reach it. But only the operator moves a Service, so
-a replica of standalone clients is fit only while the operator polls that replica. A symptom wakes the
+the replica of a single shard is fit only while the operator polls that replica. A symptom wakes the
 operator, which then polls the shard. See docs/decisions/0056.
 """
 
@@ -22,6 +22,7 @@ from redoubt.cluster.health.windows import REPEATED_MIN, WINDOW_MS
 from redoubt.cluster.managed.notifications import Notifications
 from redoubt.cluster.migration.manager import Migrations
 from redoubt.cluster.model.nodes import NOFAILOVER, ClusterNode
+from redoubt.cluster.slots import ALL_SLOTS
 from redoubt.config.safety_timers import SWITCHOVER_MS
 
 log = logging.getLogger("redoubt")
@@ -32,7 +33,7 @@ SLOW_DISK: Final = "slow-disk"
 
 # A replica's fitness. The loss on the link to its master does not count, because either end can cause it.
 UNFIT: Final = "unfit"
-UNATTENDED: Final = "unattended"  # clients need a Service, and no operator would move it
+UNATTENDED: Final = "unattended"  # clients may use a Service, and no operator would move it
 UNTESTED: Final = "untested"  # no symptom, but too little other traffic to vouch for the network
 OPERATOR_LOSSY: Final = "operator-lossy"  # the only other peer is the operator, and that path loses packets
 FIT: Final = "fit"
@@ -157,7 +158,7 @@ class SickMaster:
         if members.is_mostly_lossy() or clients.is_mostly_lossy():
             return UNFIT
         is_attended = self.notifications.is_polled_since(self.state.now_ms - IDLE_MS_MAX)
-        if not is_attended and not self.state.config.is_cluster_mode:
+        if not is_attended and master.slots == ALL_SLOTS:
             return UNATTENDED
         operator = self.network.tally(OPERATOR)
         if members.proven or clients.proven or operator.proven:
