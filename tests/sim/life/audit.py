@@ -6,8 +6,8 @@ The rules are the table in docs/concepts/high-availability.md, and `DataLost` in
 - A write that every member had, or that was synchronous, may be lost only if a fault destroyed its last copy.
 - Any other write may be lost only if a fault hit its master while the replication could be behind.
   If the replicas were stale, the shard must wait for the master's AOF instead.
-- `DataLost` must report a lost write that the operator had time to see, or that a diverged file has and that
-  was not in transit. `DataLost` must be false if no write was lost.
+- `DataLost` must report a lost write that the operator had time to see, that a running master dropped, or
+  that a diverged file has and that was not in transit. `DataLost` must be false if no write was lost.
 """
 
 from __future__ import annotations
@@ -26,6 +26,8 @@ from tests.sim.life.script import Violation
 NOTICE_MS: Final = 13_000
 # A write counts as in transit for 2 s. The margin covers the sampling and the drift of a clock.
 TRANSIT_MS: Final = 2_500
+# A replica that is 5 s behind is stale. The voters learn of an offset up to 2 s late.
+STALE_MS: Final = 8_000
 DIVERGED: Final = "diverged-"
 
 
@@ -38,6 +40,7 @@ class Audit:
         self._replicated: set[Write] = set()
         self._witnessed: set[Write] = set()
         self._destroyed: set[Write] = set()
+        self._dropped: set[Write] = set()  # by the running process that had acknowledged them
         # By process: since when the operator has been able to query it, and when it last ran.
         self._observed_since_ms: dict[object, int] = {}
         self._ran_ms: dict[object, int] = {}
@@ -58,6 +61,7 @@ class Audit:
         self._sample_processes()
         for journal in self.journals:
             histories = [self.history_of(one.address, journal) for one in self.cluster.pods_of(journal.shard)]
+            self._sample_dropped(journal)
             is_complete = len(histories) > self.layout.replicas
             for write in reversed(journal.acknowledged):
                 if write in self._witnessed or write.acknowledged_ms < self.world.now_ms - 2 * NOTICE_MS:
@@ -66,6 +70,18 @@ class Audit:
                     self._replicated.add(write)
                 if self.observed_ms(write) >= NOTICE_MS:
                     self._witnessed.add(write)
+
+    def _sample_dropped(self, journal: Journal) -> None:
+        for placed in self.cluster.pods_of(journal.shard):
+            host = self.world.hosts.get(placed.address)
+            process = None if host is None or host.node is None else self.world.processes[host]
+            last = journal.last_by_process.get(process)
+            history = self.history_of(placed.address, journal)
+            if last is not None and last not in self._dropped and history and not last.is_in(history):
+                own = [one for one in journal.acknowledged if one.process is process]
+                self._dropped |= {one for one in own if not one.is_in(history)}
+                if not any(last.token in data for path, data in placed.disk.items() if DIVERGED in path):
+                    raise Violation("loss", f"{last} was replaced by a full sync without a diverged file")
 
     def observed_ms(self, write: Write) -> int:
         """Return for how long the operator has been able to see a write on its master."""
@@ -146,7 +162,7 @@ class Audit:
             elif self._had_to_wait(journal, write):
                 raise Violation("loss", f"{write} is lost to a stale replica, although its AOF has returned")
         for write in lost:
-            reason = self._reason_to_report(write)
+            reason = self._reason_to_report(journal, write)
             if reason and not self.cluster.holds("DataLost"):
                 message = f"DataLost is false without {len(lost)} acknowledged writes, although {reason}"
                 raise Violation("unreported loss", f"{message}: {write}")
@@ -174,17 +190,20 @@ class Audit:
         """Return whether every replica was stale, so that the shard had to wait for the master's AOF."""
         if self.layout.persistence != "aof" or self.layout.volumes != "network":
             return False
-        last = next(one for one in reversed(journal.acknowledged) if one.process is write.process)
-        has_disk_fault = any(one.disk for one in self.disturbances.history)
-        return (
-            write in self._witnessed
-            and last.acknowledged_ms - write.acknowledged_ms > NOTICE_MS
-            and not has_disk_fault
+        term = (
+            one for one in journal.acknowledged if (one.process, one.epoch) == (write.process, write.epoch)
         )
+        behind_ms = max(one.acknowledged_ms for one in term) - write.acknowledged_ms
+        # A slow disk can lose that much of the AOF itself.
+        return behind_ms > STALE_MS and not any(one.disk for one in self.disturbances.history)
 
-    def _reason_to_report(self, write: Write) -> str:
+    def _reason_to_report(self, journal: Journal, write: Write) -> str:
         if self.layout.is_synchronous:
             return "the shard is synchronous"
+        if write is journal.acknowledged[0] and self.layout.persistence == "none":
+            return "the shard has restarted empty"
+        if write in self._dropped:
+            return "its master has dropped it without a restart"
         if write in self._witnessed:
             return f"the operator could see it for {NOTICE_MS} ms"
         is_in_transit = self._ran_ms.get(write.process, 0) - write.acknowledged_ms < TRANSIT_MS

@@ -88,6 +88,7 @@ class Journal:
         self.work_key = self.prefix + b"work"  # The slow commands change this key.
         self.writes: dict[bytes, Write] = {}
         self.acknowledged: list[Write] = []
+        self.last_by_process: dict[object, Write] = {}
         self.deletable: list[bytes] = []
         self._serials = count()
 
@@ -102,6 +103,7 @@ class Journal:
 
     def acknowledge(self, write: Write) -> None:
         self.acknowledged.append(write)
+        self.last_by_process[write.process] = write
         if write.shape is not None and write.key == self.prefix + write.token:
             self.deletable.append(write.key)
 

@@ -19,7 +19,8 @@ from tests.sim.life.script import Violation
 from tests.sim.machines import CONTROL_PLANE
 
 # The longest pause of a switchover, with the timeout of a client that waits for the Service.
-PAUSE_MS_MAX: Final = 6_000
+SWITCHOVER_PAUSE_MS_MAX: Final = 6_000
+PAUSE_MS_MAX: Final = 3_000
 # The goals for a lost node are 6 to 12 s, and 30 s under packet loss.
 RETURN_MS_MAX: Final = 13_000
 RETURN_UNDER_LOSS_MS_MAX: Final = 30_000
@@ -93,7 +94,9 @@ class Promises:
 
     def _check_writes_continue(self, journal: Journal) -> None:
         silence_ms = self._silence_ms(journal, self._gentle_since_ms, self.layout.topology == "Replicated")
-        if silence_ms > PAUSE_MS_MAX:
+        causes = self.disturbances.unsettled()
+        may_switch_over = any(one.effect is Effect.PLANNED or one.disk for one in causes)
+        if silence_ms > (SWITCHOVER_PAUSE_MS_MAX if may_switch_over else PAUSE_MS_MAX):
             raise Violation(
                 "writes continue", f"shard {journal.shard} has taken no write for {silence_ms} ms"
             )
