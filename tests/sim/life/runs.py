@@ -32,6 +32,20 @@ WAITED_MS_MAX: Final = 40_000
 # Every reaction depends on the state of the operator, so many runs begin with one of these steps.
 OPENINGS: Final = ("stop-operator", "stop-operator", "stop-api", "move-leader", "switch-over")
 OPENING_SHARE: Final = 0.3
+# Most rules of a failover matter only for a second fault in the same shard, which chance rarely draws.
+DOUBLE_FAULT_SHARE: Final = 0.2
+WEAKENINGS: Final = ("lag", "lag", "lag", "stop-operator", "stop-operator", "isolate", "power-off", "freeze")
+STRIKES: Final = (
+    "kill",
+    "kill",
+    "kill",
+    "power-off",
+    "power-off",
+    "isolate",
+    "switch-over",
+    "delete-pod",
+    "lose-node",
+)
 # The arguments that shrinking tries to leave out.
 OPTIONAL: Final = ("dataset", "tiebreaker", "durability", "zones", "scope", "only", "at", "for")
 DRAWN: Final = [name for name, kind in KINDS.items() if kind.weight]
@@ -55,6 +69,9 @@ def draw(seed: int) -> list[Step]:
     modes = random.choice((["busy"], ["busy"], ["busy", "busy", "idle", "deleting"], ["idle", "deleting"]))
     steps, waited_ms, mode = [layout.step()], 0, ""
     names, repeat_share = _draw_names(random, layout), random.choice((0.0, 0.3, 0.8))
+    if layout.replicas and (own := Random(f"double fault {seed}")).random() < DOUBLE_FAULT_SHARE:
+        steps += [Step("workload", {"mode": "busy", "forms": forms}), *_draw_double_fault(own, layout)]
+        names = [one for one in names[:2] if own.random() < 0.3]
     for number, name in enumerate(names):
         if (drawn := random.choice(modes)) != mode:
             mode = drawn
@@ -68,6 +85,20 @@ def draw(seed: int) -> list[Step]:
         if wait_ms := _vary(random, random.choice(waits_ms)):
             steps.append(Step("wait", {"for": wait_ms}))
             waited_ms += wait_ms
+    return steps
+
+
+def _draw_double_fault(random: Random, layout: Layout) -> list[Step]:
+    """Weaken what a failover depends on, and then strike while that fault lasts."""
+    first = _draw_step(random, random.choice(WEAKENINGS), layout, False).without("for").without("shard")
+    second = _draw_step(random, random.choice(STRIKES), layout, False).without("shard")
+    if KINDS[first.name].has_victim:
+        first = Step(first.name, {**first.arguments, "on": "replica"})
+        if second.name != "switch-over":
+            second = Step(second.name, {**second.arguments, "on": "master"})
+    steps = []
+    for step, waits_ms in ((first, (2_500, 6_000, KINDS[first.name].reaction_ms)), (second, (4_000, 12_000))):
+        steps += [step, Step("wait", {"for": _vary(random, random.choice(waits_ms))})]
     return steps
 
 
