@@ -64,7 +64,7 @@ class TimedProcess(PodProcess):
         self.resume: Callable[[], None] | None = None
         self.checked_ms = 0  # When the server last decided that replies may leave.
         self.unread: dict[End, bytes] = {}
-        self.unaccepted: dict[End, str] = {}
+        self.unaccepted: dict[End, tuple[int, str]] = {}  # with the listener and the peer
 
     def clock_us(self) -> int:
         return super().clock_us() if self.world.is_full else self.monotonic_ms() * 1000
@@ -119,6 +119,20 @@ class TimedWorld(PodWorld):
         self._is_starting = False
 
     # -- faults
+
+    def kill(self, address: str) -> None:
+        self._adopt_unaccepted(self.hosts[address])
+        super().kill(address)
+
+    def power_off(self, address: str) -> None:
+        self._adopt_unaccepted(self.hosts[address])
+        super().power_off(address)
+
+    def _adopt_unaccepted(self, host: Host) -> None:
+        """The kernel also resets the connections that the process has not accepted yet."""
+        unaccepted = self.processes[host].unaccepted
+        host.ends |= dict.fromkeys(unaccepted)
+        unaccepted.clear()
 
     def freeze(self, address: str, point: str = "idle") -> None:
         """Stop the process at a point of its next write, or at once if it is already waiting."""
@@ -269,8 +283,7 @@ class TimedWorld(PodWorld):
                 process.unaccepted.pop(far, None)
                 accept_now(target, far, kind, peer)
 
-        if kind == LISTEN_CLIENT:
-            process.unaccepted[far] = peer
+        process.unaccepted[far] = (kind, peer)
         self.after(0, accept)
 
     # -- the counterpart of `redoubt.runtime.busy`
@@ -303,8 +316,8 @@ class TimedWorld(PodWorld):
             return
         state = node.state
         current, now_ms, state.busy_caller = state.current, state.now_ms, caller
-        while process.unaccepted:
-            end, peer = process.unaccepted.popitem()
+        for end in [one for one, (kind, _) in process.unaccepted.items() if kind == LISTEN_CLIENT]:
+            _, peer = process.unaccepted.pop(end)
             local = f"{host.address}:{CLIENT_PORT}"
             end.link = node.accepted(LISTEN_CLIENT, peer, local, process.monotonic_ms())
             end.link.handle = end

@@ -102,6 +102,17 @@ def test_a_slow_command_takes_its_time_on_the_master_and_again_on_the_replica() 
         assert (answered_ms // 100, (world.now_ms - began_ms) // 100) == (7, 14)
 
 
+def test_a_killed_server_resets_the_connections_that_it_has_not_accepted() -> None:
+    with SocketWorld(0) as world:
+        master = Cluster(PAIR, world).master_of(0)
+        world.freeze(master)
+        end = world.connect(master)
+        world.run(10)
+        world.kill(master)
+        world.run(10)
+        assert end.is_closed
+
+
 # The model.
 
 
