@@ -44,17 +44,31 @@ class BrokenRule:
 RULES: Final = (
     # The write gate and the lease.
     BrokenRule("scripts-pass-the-gate", GATE, "flags & (WRITE | MAY_REPLICATE) or", "flags & WRITE or"),
-    BrokenRule("late-replies-leave", GATE, "late.hold()", "pass"),
-    BrokenRule("held-replies-survive-a-demotion", GATE, "if myself.is_replica:\n", "if False:\n"),
-    BrokenRule("the-gate-stays-closed", GATE, "if not self.is_closed:\n            return\n", "return\n"),
-    BrokenRule("the-lease-never-ends", LEASE, "_MS) + WITNESS_LEASE_MS", "_MS) + 100 * WITNESS_LEASE_MS"),
-    BrokenRule("witnesses-revoke-at-once", LEASE, "node.created_ms) > REVOKED_MS", "node.created_ms) >= 0"),
+    BrokenRule("late-replies-leave", GATE, "late.hold()", "pass", seed=1738),
+    BrokenRule("held-replies-survive-a-demotion", GATE, "if myself.is_replica:\n", "if False:\n", seed=1738),
     BrokenRule(
-        "a-refusal-releases-new-clients", LEASE, "(node, dialed_ms, now_ms)", "(node, FOREVER_MS, now_ms)"
+        "the-gate-stays-closed", GATE, "if not self.is_closed:\n            return\n", "return\n", seed=2307
+    ),
+    BrokenRule(
+        "the-lease-never-ends", LEASE, "_MS) + WITNESS_LEASE_MS", "_MS) + 100 * WITNESS_LEASE_MS", seed=95
+    ),
+    BrokenRule(
+        "witnesses-revoke-at-once", LEASE, "node.created_ms) > REVOKED_MS", "node.created_ms) >= 0", seed=95
+    ),
+    BrokenRule(
+        "a-refusal-releases-new-clients",
+        LEASE,
+        "(node, dialed_ms, now_ms)",
+        "(node, FOREVER_MS, now_ms)",
+        seed=1473,
     ),
     BrokenRule("an-exited-witness-is-needed", LEASE, "if node.has_hung_up:", "if False:"),
     BrokenRule(
-        "long-work-starves-the-bus", "server/redoubt/hooks/long_work.py", "process.send_heartbeat()", "pass"
+        "long-work-starves-the-bus",
+        "server/redoubt/hooks/long_work.py",
+        "process.send_heartbeat()",
+        "pass",
+        seed=274,
     ),
     # Elections and switchovers.
     BrokenRule(
@@ -62,89 +76,114 @@ RULES: Final = (
         CLUSTER + "model/topology.py",
         "len(self._owning)) // 2 + 1",
         "len(self._owning)) // 2 or 1",
+        seed=953,
     ),
     BrokenRule(
         "a-majority-needs-every-voter",
         CLUSTER + "model/topology.py",
         "len(self._owning)) // 2 + 1",
         "len(self._owning)) or 1",
+        seed=1803,
     ),
     BrokenRule(
         "an-empty-replica-is-elected",
         CLUSTER + "cluster.py",
         "await_role and not self.state.replication.is_synced:",
         "await_role and False:",
+        seed=901,
     ),
     BrokenRule(
         "a-restarted-master-resumes",
         CLUSTER + "managed/role.py",
         "elif self._has_shard_peers():",
         "elif False:",
+        seed=1913,
     ),
     BrokenRule(
         "a-switchover-skips-the-offset",
         CLUSTER + "failover/manual_failover.py",
         " and replication.offset >= self.final_offset",
         "",
+        seed=701,
     ),
     BrokenRule(
         "voters-accept-a-stale-replica",
         CLUSTER + "failover/stale_copy.py",
         "if may_return and _prefers",
         "if False and _prefers",
+        seed=953,
     ),
     BrokenRule(
         "a-switchover-needs-no-operator",
         CLUSTER + "health/sick_master.py",
         "if not is_attended and",
         "if False and",
+        seed=1456,
     ),
     # Replication and the reports of a loss.
     BrokenRule(
-        "a-moving-replica-is-in-sync", REPLICATION + "in_sync.py", "self._trail.lag_ms(peer.ack_offset)", "0"
+        "a-moving-replica-is-in-sync",
+        REPLICATION + "in_sync.py",
+        "self._trail.lag_ms(peer.ack_offset)",
+        "0",
+        seed=176,
     ),
     BrokenRule(
         "a-restart-hides-a-loss",
         REPLICATION + "coordinator.py",
         "self.replica.unreplicated_write.read()",
         "pass",
+        seed=2974,
     ),
     BrokenRule(
         "diverged-writes-are-dropped",
         REPLICATION + "replica.py",
         "if self.state.cluster is None or not any(",
         "if True or not any(",
+        seed=95,
     ),
     BrokenRule(
         "synchronous-replies-do-not-wait",
         REPLICATION + "commits.py",
         "was_full: bool) -> bool:\n",
         "was_full: bool) -> bool:\n        return False\n",
+        seed=981,
     ),
     # The planner.
     BrokenRule(
-        "promotion-needs-no-fence", PLANNER + "next_master.py", "if not death and not is_fenced:", "if False:"
+        "promotion-needs-no-fence",
+        PLANNER + "next_master.py",
+        "if not death and not is_fenced:",
+        "if False:",
+        seed=95,
     ),
     BrokenRule(
-        "no-promotion-without-votes", PLANNER + "next_master.py", "    if not missing:\n", "    if True:\n"
+        "no-promotion-without-votes",
+        PLANNER + "next_master.py",
+        "    if not missing:\n",
+        "    if True:\n",
+        seed=1388,
     ),
     BrokenRule(
         "a-stale-replica-is-promoted",
         PLANNER + "next_master.py",
         "if not shard.is_synchronous and (newer",
         "if False and (newer",
+        seed=944,
     ),
     BrokenRule(
         "an-empty-restart-is-unreported",
         PLANNER + "next_master.py",
         "    if not shard.loss_recorded:\n",
         "    if False:\n",
+        seed=1204,
     ),
     BrokenRule(
         "unseen-copies-are-ignored",
         PLANNER + "next_master.py",
         "if candidate is None and not shard.is_complete:",
         "if False:",
+        seed=2408,
     ),
     BrokenRule(
         "the-oldest-copy-wins",
@@ -157,24 +196,28 @@ RULES: Final = (
         PLANNER + "evidence.py",
         'in owner_ids):\n            return ""',
         'in owner_ids):\n            return "silent"',
+        seed=95,
     ),
     BrokenRule(
         "a-fence-needs-no-revocation",
         PLANNER + "fenced.py",
         "    wanted = record.witnesses(entry)\n",
         "    return State.FENCED\n",
+        seed=95,
     ),
     BrokenRule(
         "no-side-is-excluded",
         PLANNER + "tie_breaker.py",
         "if side := partition.losing_side():",
         "if side := frozenset():",
+        seed=2957,
     ),
     BrokenRule(
         "no-member-is-readmitted",
         PLANNER + "tie_breaker.py",
         "entries = _readmit(view, record, draft)",
         "entries = list(record.entries)",
+        seed=2764,
     ),
 )
 
