@@ -34,6 +34,7 @@ from redoubt_operator.model.observation import (
 from redoubt_operator.model.password_record import AclUser
 from redoubt_operator.model.sample import Sample
 from redoubt_operator.model.slots import SLOTS, SlotRange
+from testbed.data_plane.witnesses import Leases, Witnesses
 
 Slots = int
 """A set of slots as a bitmap, as on the cluster bus."""
@@ -72,6 +73,7 @@ class Disk:
     table: dict[int, int] = field(default_factory=dict)  # Key counts by slot.
     voters_version: int = 0
     voters: tuple[str, ...] = ()
+    witnesses: Witnesses = field(default_factory=Witnesses)
 
     @property
     def keys(self) -> int:
@@ -134,6 +136,7 @@ class Server:
     indexing_ms: int = -1
     voters_version: int = 0
     voters: tuple[str, ...] = ()
+    leases: Leases | None = None  # None for a release without the tie-breaker.
     accepted: set[str] = field(default_factory=lambda: {"pw"})  # Password digests.
     sent: str = "pw"  # masterauth
     sent_as: str = ""  # masteruser
@@ -209,6 +212,7 @@ class DataPlane:
         disk.lines = {one: replace(line) for one, line in server.lines.items()}
         disk.data_epoch, disk.offset, disk.table = server.data_epoch, server.offset, dict(server.table)
         disk.voters_version, disk.voters = server.voters_version, server.voters
+        disk.witnesses = Witnesses() if server.leases is None else server.leases.witnesses
 
     def running(self) -> list[Server]:
         return [host.server for host in self.hosts.values() if host.server is not None]
@@ -247,6 +251,12 @@ class DataPlane:
                         if known != server.node_id and known in running and its.ip == running[known].ip:
                             server.lines.setdefault(known, Line(its.ip)).ip = its.ip
                     self._hear(server, other)
+
+    def pass_time(self, duration_ms: int) -> None:
+        for server in self.running():
+            if server.leases is not None:
+                stopped_ids = [node_id for node_id, line in server.lines.items() if line.is_failed]
+                server.leases.pass_time(duration_ms, stopped_ids)
 
     def _hear(self, server: Server, other: Server) -> None:
         """Apply a PING from `other` to `server`."""
@@ -335,7 +345,9 @@ class DataPlane:
             if host.server is not None:
                 self.save_map(host)
 
-    def give_role(self, server: Server, action: do.AssignMaster | do.AssignReplica | do.NameVoters) -> None:
+    def give_role(
+        self, server: Server, action: do.AssignMaster | do.AssignReplica | do.NameVoters | do.NameWitnesses
+    ) -> None:
         match action:
             case do.AssignMaster():
                 self.assign_master(server, action)
@@ -343,6 +355,8 @@ class DataPlane:
                 self.assign_replica(server, action)
             case do.NameVoters():
                 self.name_voters(server, action)
+            case do.NameWitnesses():
+                self.name_witnesses(server, action)
 
     def assign_master(self, server: Server, action: do.AssignMaster) -> None:
         if server.is_serving:
@@ -369,6 +383,12 @@ class DataPlane:
         if not set(action.node_ids) <= {server.node_id, *server.lines}:
             raise Refusal("ERR Unknown node")
         server.voters_version, server.voters = action.version, action.node_ids
+
+    def name_witnesses(self, server: Server, action: do.NameWitnesses) -> None:
+        assert server.leases is not None, "An older server does not know the command."
+        if action.lease_transitions < server.lease or action.version < server.leases.witnesses.version:
+            raise Refusal("STALE")
+        server.leases.witnesses = Witnesses(action.version, action.node_ids, action.excluded_ids)
 
     def assign_replica(self, server: Server, action: do.AssignReplica) -> None:
         if action.master_id not in server.lines:

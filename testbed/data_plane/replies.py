@@ -7,7 +7,7 @@ from testbed.data_plane.model import Server, count, known_node, ranges
 
 
 def status_of(server: Server) -> MemberStatus:
-    return MemberStatus(
+    status = MemberStatus(
         node_id=server.node_id,
         phase=server.phase,
         role=server.role,
@@ -39,6 +39,7 @@ def status_of(server: Server) -> MemberStatus:
         voters=",".join(server.voters),
         exports=sum(one.is_active for one in server.exports),
     )
+    return status if server.leases is None else server.leases.reported(status, server.lines)
 
 
 def nodes_of(server: Server) -> tuple[KnownNode, ...]:

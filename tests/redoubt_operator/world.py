@@ -57,6 +57,7 @@ from testbed.data_plane.model import (
     ranges,
 )
 from testbed.data_plane.replies import figures_of, nodes_of, status_of
+from testbed.data_plane.witnesses import Leases
 from tests.redoubt_operator.certificate_model import CertificateModel
 from tests.redoubt_operator.created import claim_of, config_of, patched, pod_of, told_name, with_uid
 from tests.redoubt_operator.password_model import GENERATED, PasswordModel, begin_with, mounted_secret
@@ -216,6 +217,7 @@ class World:
                 self._start(host)
         self.plane.advance_moves(fail=self.moves_fail)
         self.plane.gossip()
+        self.plane.pass_time(1_000)
         if self.elects:
             self.plane.elect()
         self.plane.gossip()
@@ -462,7 +464,7 @@ class World:
             case do.SetConfigEpoch(config_epoch=epoch):
                 if not server.lines and server.config_epoch == 0:
                     server.config_epoch = server.current_epoch = epoch
-            case do.AssignMaster() | do.AssignReplica() | do.NameVoters():
+            case do.AssignMaster() | do.AssignReplica() | do.NameVoters() | do.NameWitnesses():
                 self.plane.give_role(server, action)
             case do.AddSlots(slots=slots):
                 self.plane.add_slots(server, slots)
@@ -512,7 +514,7 @@ class World:
         disk = host.disk
         container = host.pod.container
         ip = host.pod.ip or f"10.0.{self.counter // 250}.{self.counter % 250 + 1}"
-        server = Server(disk.node_id or f"id-{self.counter:03d}", ip)
+        server = Server(disk.node_id or f"id-{self.counter:03d}", ip, leases=Leases(disk.witnesses))
         server.config = config_of(self._valid_spec(), host, written, self.unknown_directives)
         begin_with(server, host)
         server.voters_version, server.voters = disk.voters_version, disk.voters

@@ -88,10 +88,11 @@ def test_a_container_that_restarts_with_another_password_converges(mounted):
     [old] = sent(world)
     world.passwords.write("demo-auth", "new")
     if mounted == "new":  # its kubelet was quicker than the operator
-        world.hosts["demo-0-1"].mounted = "new"
+        host = world.hosts["demo-0-1"]
+        host.mounted, host.age = "new", 0
         world.kill("demo-0-1")
         world.step()
-        assert world.hosts["demo-0-1"].server.accepted == {"new"}
+        assert host.server.accepted == {"new"}
     world.converge()
     if mounted == "older":
         host = world.hosts["demo-0-1"]

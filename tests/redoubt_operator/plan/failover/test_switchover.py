@@ -240,6 +240,8 @@ def gather(world, zone_of_masters):
             is_master = host is world.master(index)
             node = "node-0" if is_master else f"node-{1 + index % 2}"
             host.pod = replace(host.pod, node=node)
+    for _ in range(2):  # The tie-breaker records the new failure domains, and then sends them.
+        world.reconcile()
 
 
 def test_masters_are_evened_out_over_zones_one_at_a_time_when_it_is_calm():

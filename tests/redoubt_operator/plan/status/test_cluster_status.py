@@ -56,6 +56,7 @@ def test_the_status_of_a_running_cluster():
         "MembersAuthenticated",
     ]
     shards = status.pop("shards")
+    assert [one["state"] for one in status.pop("tieBreaker")["members"]] == ["Armed"] * 6
     assert status == {
         "observedGeneration": 1,
         "phase": "Running",
