@@ -88,6 +88,11 @@ def test_other_clients_get_busy_and_can_kill_the_script(server: ServerProcess) -
     assert fresh.ask("SCRIPT", "KILL") == ErrorReply(b"NOTBUSY No scripts in execution right now.")
 
 
+def test_a_script_that_waits_for_the_time_ends_after_the_threshold(server: ServerProcess) -> None:
+    source = "local began = redis.call('TIME')[2] while redis.call('TIME')[2] == began do end return 1"
+    assert server.connect().ask("EVAL", source, 0) == 1
+
+
 @pytest.mark.parametrize(
     "source",
     [

@@ -65,8 +65,9 @@ def info_command(ctx: Session, argv: list[bytes]) -> Reply:
     tips=NONDETERMINISTIC,
 )
 def time(ctx: Session, argv: list[bytes]) -> Reply:
-    """Return the time, which is frozen inside a transaction or script."""
-    seconds, microseconds = divmod(ctx.state.dispatcher.time_us(ctx.is_atomic), 1_000_000)
+    """Return the time. As in Redis, it is frozen inside a transaction, and in a script until that is busy."""
+    is_frozen = ctx.is_atomic and not ctx.state.gates & GATE_BUSY
+    seconds, microseconds = divmod(ctx.state.dispatcher.time_us(is_frozen), 1_000_000)
     return [b"%d" % seconds, b"%d" % microseconds]
 
 
