@@ -221,7 +221,7 @@ def _shard(
         ledger=row.get("copies") or {},
         kept=tuple(one for one in seen.status.get("keptCopies") or () if one.get("shard") == index),
         loss_recorded=bool(row.get("dataLost")),
-        losses_reported=tuple(one["pod"] for one in row.get("members", ()) if one.get("resumedEmpty")),
+        losses_reported=_losses_reported(servers, row),
         unseen=tuple(unseen),
         has_guessed_slots=orphaned.is_guess,
         # A shard without slots has no data, so its volumes hold no copy.
@@ -232,6 +232,13 @@ def _shard(
     if spec.durability.is_synchronous and _has_synchronous_volumes(shard):
         return replace(shard, is_synchronous=True)
     return shard
+
+
+def _losses_reported(servers: Sequence[Server], row: Mapping[str, Any]) -> tuple[str, ...]:
+    """Return the Pods whose loss the status has recorded. After a restart, a server reports a new loss."""
+    recorded = {one["pod"] for one in row.get("members", ()) if one.get("resumedEmpty")}
+    same = (one for one in servers if one.recorded_restarts in (None, one.pod.container.restart_count))
+    return tuple(one.pod.name for one in same if one.pod.name in recorded)
 
 
 def _has_synchronous_volumes(shard: Shard) -> bool:

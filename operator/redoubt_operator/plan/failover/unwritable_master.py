@@ -60,7 +60,7 @@ def report_busy_members(shard: Shard, draft: Draft) -> None:
             evidence = f"Pod {server.pod.name} answers BUSY, because a script or function is still running."
             hint = (
                 "Wait, or send SCRIPT KILL or FUNCTION KILL to the Pod. If the script has already written, "
-                "only SHUTDOWN NOSAVE stops it."
+                "only SHUTDOWN NOSAVE stops it. Warning: that loses all writes that exist only in this Pod."
             )
             draft.block(Blocker(BlockerReason.SCRIPT_BLOCKS_SERVER, evidence, hint, shard.index))
             draft.requeue(SCRIPT_CHECK_S)

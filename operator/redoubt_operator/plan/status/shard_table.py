@@ -11,7 +11,7 @@ observed node ID and restart count.
 from collections.abc import Mapping
 from typing import Any, Final
 
-from redoubt_operator.model.observation import Observation, Phase, Role, Unknown
+from redoubt_operator.model.observation import CONNECTION_REFUSED, Observation, Phase, Role, Unknown
 from redoubt_operator.model.slots import format_slots
 from redoubt_operator.plan.copies.ledger import discarded_at
 from redoubt_operator.plan.core.draft import Draft
@@ -154,7 +154,7 @@ def _member(shard: Shard, server: Server, old: Mapping[str, Any], now_s: float) 
         member["restarts"] = pod.container.restart_count
     elif "restarts" in old:
         member["restarts"] = old["restarts"]
-    if server.status is not None and server.status.data_lost:
+    if server.status.data_lost if server.status else _may_still_run(server) and old.get("resumedEmpty"):
         member["resumedEmpty"] = True
     if (percent := indexed_percent(server)) is not None:
         member["indexedPercent"] = percent
@@ -165,6 +165,12 @@ def _member(shard: Shard, server: Server, old: Mapping[str, Any], now_s: float) 
     if at := discarded_at(server) or old.get("discardedAt"):
         member["discardedAt"] = at
     return member
+
+
+def _may_still_run(server: Server) -> bool:
+    """Return whether a server that gave no reply may only be slow."""
+    is_refusing = isinstance(server.answer, Unknown) and server.answer.reason == CONNECTION_REFUSED
+    return server.state is ServerState.UNREACHABLE and not is_refusing
 
 
 def _role(shard: Shard, server: Server) -> str:

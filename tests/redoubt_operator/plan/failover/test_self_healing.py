@@ -239,6 +239,22 @@ def test_data_loss_of_a_resumed_master_is_reported_once():
     assert (wanted.actions, wanted.status) == ((), None)
 
 
+@pytest.mark.parametrize(("has_restarted", "reports"), [(False, 1), (True, 2)])
+def test_a_master_that_was_unreachable_reports_its_loss_again_only_after_a_restart(has_restarted, reports):
+    world = running({**LONE})
+    host = world.hosts["demo-0-0"]
+    host.server.data_lost = True
+    world.converge()
+    host.is_silent = True
+    world.reconcile()
+    if has_restarted:
+        container = replace(host.pod.container, restart_count=host.pod.container.restart_count + 1)
+        host.pod = replace(host.pod, container=container)
+    host.is_silent = False
+    world.converge()
+    assert [one.reason for one in world.events].count("DataLost") == reports
+
+
 def test_data_loss_seen_by_operator_and_server_gives_one_event():
     world = running(elects=False)
     for name in ("demo-0-0", "demo-0-1"):
