@@ -27,7 +27,7 @@ CLUSTER_TESTS: Final = (
     "elections voting failure_detector yielding role membership network links nodes_conf routing "
     "migration_target migration_source sentinel_port"
 )
-SIMULATIONS: Final = "managed_mode failover moves switchover with_operator schedules"
+SIMULATIONS: Final = "managed_mode failover moves switchover with_operator transcripts"
 TARGETS: Final = (
     MutationTarget(
         ("operator/redoubt_operator/plan/*.py", "operator/redoubt_operator/plan/*/*.py"),
