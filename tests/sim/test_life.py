@@ -7,10 +7,12 @@ from __future__ import annotations
 
 import pytest
 
+from redoubt.resp.replies import encode_command
 from testbed.simulator.sockets import SocketWorld
 from testbed.simulator.timed import POINTS
 from tests.marks import SLOW_MODULE
 from tests.sim.life import runs
+from tests.sim.life.audit import tokens_in
 from tests.sim.life.broken_rules import ROOT, RULES, BrokenRule
 from tests.sim.life.clients import Clients
 from tests.sim.life.cluster import Cluster
@@ -146,3 +148,10 @@ def test_the_model_finds_half_a_transaction_and_a_key_that_returns() -> None:
         journal.check_keys(created.token, set(), False)
     with pytest.raises(Violation, match="deleted or lost key"):
         journal.check_keys(created.token + deleted.token, {created.key}, False)
+
+
+def test_the_audit_counts_no_write_in_the_torn_tail_of_an_aof():
+    whole = b"#note\r\n" + encode_command([b"APPEND", b"journal", b"first"])
+    unit = b"".join(map(encode_command, ([b"MULTI"], [b"APPEND", b"journal", b"later"], [b"EXEC"])))
+    assert {tokens_in(whole + unit[:end]) for end in range(len(unit))} == {b"first"}
+    assert tokens_in(whole + unit) == b"firstlater"

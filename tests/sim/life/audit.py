@@ -12,6 +12,7 @@ The rules are the table in docs/concepts/high-availability.md, and `DataLost` in
 
 from __future__ import annotations
 
+from io import BytesIO
 from typing import Final
 
 from redoubt.data.types.value import text_bytes
@@ -29,6 +30,25 @@ TRANSIT_MS: Final = 2_500
 # A replica that is 5 s behind is stale. The voters learn of an offset up to 2 s late.
 STALE_MS: Final = 8_000
 DIVERGED: Final = "diverged-"
+
+
+def tokens_in(log: bytes) -> bytes:
+    """Return what a start from an AOF appends to the journals. A power cut can tear the last write."""
+    stream, is_in_transaction = BytesIO(log), False
+    loaded, pending = b"", b""
+    while (line := stream.readline()).endswith(b"\r\n"):
+        words = []
+        for _ in range(int(line[1:]) if line.startswith(b"*") else 0):
+            header = stream.readline()
+            if not header.endswith(b"\r\n") or len(word := stream.read(size := int(header[1:]) + 2)) < size:
+                return loaded
+            words.append(word[:-2])
+        name = words[0].upper() if words else b""
+        pending += words[2] if name == b"APPEND" else b""
+        is_in_transaction = name == b"MULTI" or (is_in_transaction and name != b"EXEC")
+        if not is_in_transaction:
+            loaded, pending = loaded + pending, b""
+    return loaded
 
 
 class Audit:
@@ -134,7 +154,8 @@ class Audit:
         running += [disk for claim, disk in kubernetes.volumes.values() if claim.uid in stranded]
         disks = [disk for disk in self.world.disks if not any(disk is one for one in running)]
         suffix = "appendonly" if self.layout.persistence == "aof" else "dump.rdb"
-        return [data for disk in disks for path, data in disk.items() if suffix in path]
+        files = [(path, data) for disk in disks for path, data in disk.items() if suffix in path]
+        return [tokens_in(data) if path.endswith(".aof") else data for path, data in files]
 
     # At the end.
 

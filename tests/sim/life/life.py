@@ -41,7 +41,7 @@ class Life:
         self.first_masters = [cluster.master_of(shard) for shard in range(cluster.shards)]
         for journal in self.clients.journals:
             self.clients.load(journal, KEYS_BY_DATASET[layout.dataset])
-        if layout.tiebreaker == "mixed":
+        if layout.tiebreaker == "mixed" and layout.replicas:  # Without replicas, no member has witnesses.
             self._downgrade(cluster.random.choice(cluster.addresses()))
         self.clients.set_workload("busy", ["plain"])
         self._sample()
