@@ -3075,6 +3075,9 @@ spec:
                     master:
                       type: string
                       description: Pod of the master, or of the last master if the shard has no master.
+                    masterEpoch:
+                      type: integer
+                      description: Config epoch of that master.
                     durability:
                       type: string
                       description: 'Current guarantee: Synchronous, Pending, Asynchronous, Degraded or
@@ -6530,6 +6533,9 @@ spec:
                     master:
                       type: string
                       description: Pod of the master, or of the last master if the shard has no master.
+                    masterEpoch:
+                      type: integer
+                      description: Config epoch of that master.
                     durability:
                       type: string
                       description: 'Current guarantee: Synchronous, Pending, Asynchronous, Degraded or

@@ -46,7 +46,7 @@ from redoubt_operator.plan.durability.override import handle_override_request, w
 from redoubt_operator.plan.durability.settings import reconcile_durability
 from redoubt_operator.plan.failover.earlier_leaders import lock_out_earlier_leaders
 from redoubt_operator.plan.failover.evidence import exporters
-from redoubt_operator.plan.failover.fenced import without_deposed_masters
+from redoubt_operator.plan.failover.fenced import without_deposed_masters, without_replaced_masters
 from redoubt_operator.plan.failover.promotion import promote
 from redoubt_operator.plan.failover.sick_master import report_sick_master
 from redoubt_operator.plan.failover.switchover import handle_switchover_request
@@ -139,8 +139,11 @@ def plan(
     spec = with_service_sync(with_bootstrap_access(spec, seen), seen)
     spec = with_default_surge(with_verified_names(spec, seen), seen.pods)
     effective = with_tls_phase(with_mounted_secret(spec, seen), seen, seen.pods, now_s)
-    view = reported = build_view(effective, seen, seen.pods, seen.claims)
-    if (corrected := without_deposed_masters(reported, now_s)) is not seen:
+    view = build_view(effective, seen, seen.pods, seen.claims)
+    if (corrected := without_replaced_masters(view, now_s)) is not seen:
+        view = build_view(effective, corrected, seen.pods, seen.claims)
+    reported = view  # The tie-breaker must see an excluded master, so that it can readmit it.
+    if (corrected := without_deposed_masters(reported, now_s)) is not reported.seen:
         view = build_view(effective, corrected, seen.pods, seen.claims)
     draft = Draft(restore=bootstrap_status(spec, seen), ends_voting=step.ends_voting)
     report_bad_references(user_spec, draft)

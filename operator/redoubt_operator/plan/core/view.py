@@ -231,6 +231,8 @@ class Shard:
     losses_reported: tuple[str, ...]  # Pods whose own data loss report is in the previous status.
     unseen: tuple[str, ...]  # One sentence for each server whose data is unknown.
     unmounted: tuple[Claim, ...]  # Volumes that no running Pod mounts.
+    last_master: str = ""  # The master's Pod in the previous status.
+    last_master_epoch: int = 0  # The config epoch of that master.
     has_guessed_slots: bool = False  # `slots` may belong to another shard (orphaned_slots.py).
     is_synchronous: bool = False  # The spec wants synchronous replication, and the shard has started it.
     ledger: Mapping[str, Any] = field(default_factory=dict)  # `copies` of the shard in the previous status.

@@ -218,6 +218,8 @@ def _shard(
             or owner_ids
             or any(status.slots_at_boot for status in statuses)
         ),
+        last_master=row.get("master", ""),
+        last_master_epoch=row.get("masterEpoch", 0),
         ledger=row.get("copies") or {},
         kept=tuple(one for one in seen.status.get("keptCopies") or () if one.get("shard") == index),
         loss_recorded=bool(row.get("dataLost")),

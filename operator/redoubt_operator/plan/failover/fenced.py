@@ -1,8 +1,9 @@
-"""Prove from the recorded exclusions that a member has stopped writing.
+"""Prove from the recorded exclusions that a member has stopped writing, and disregard outdated masters.
 
 Everything here reads the record from the observed status, and never the record that this plan will write.
 """
 
+from collections.abc import Iterable
 from dataclasses import replace
 from typing import Final
 
@@ -11,6 +12,7 @@ from redoubt_operator.model.tie_breaker import Entry, Record, State, read_record
 from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Shard
 
 DEPOSED: Final = "the tie-breaker has excluded this master"
+REPLACED: Final = "this master has not heard of its successor"
 
 
 def fence_state(view: ClusterView, record: Record, entry: Entry) -> State:
@@ -37,24 +39,48 @@ def is_deposed(record: Record, server: Server) -> bool:
 def without_deposed_masters(view: ClusterView, now_s: float) -> Observation:
     """Return the observation in which no excluded master serves, although the operator may reach it."""
     record = read_record(view.seen.status)
-    deposed = {one.pod.uid: one for one in view.servers if is_deposed(record, one)}
-    if not deposed:
+    return _without(view, [one for one in view.servers if is_deposed(record, one)], Unknown(DEPOSED, now_s))
+
+
+def without_replaced_masters(view: ClusterView, now_s: float) -> Observation:
+    """Return the observation in which no master serves whose recorded successor may still have the data.
+
+    No exclusion records a failover after an exit or an election. If the successor then becomes unreachable,
+    the tie-breaker would exclude it and release the old master from its witnesses.
+    """
+    replaced = [shard.master for shard in view.shards if shard.master and _has_absent_successor(shard)]
+    return _without(view, replaced, Unknown(REPLACED, now_s))
+
+
+def _has_absent_successor(shard: Shard) -> bool:
+    master = shard.master
+    successor = next((one for one in shard.servers if one.pod.name == shard.last_master), None)
+    if master is None or master.status is None or successor is None or successor is master:
+        return False
+    epoch = master.status.config_epoch
+    if successor.status is None:
+        return successor.state is not ServerState.LOST and shard.last_master_epoch > epoch
+    return successor.status.slots_at_boot > 0 and successor.status.config_epoch > epoch
+
+
+def _without(view: ClusterView, masters: Iterable[Server], unknown: Unknown) -> Observation:
+    by_uid = {one.pod.uid: one for one in masters}
+    if not by_uid:
         return view.seen
     members = (
-        _not_serving(view, deposed[one.pod_uid], one, now_s) if one.pod_uid in deposed else one
+        _not_serving(view, by_uid[one.pod_uid], one, unknown) if one.pod_uid in by_uid else one
         for one in view.seen.members
     )
     return replace(view.seen, members=tuple(members))
 
 
-def _not_serving(view: ClusterView, server: Server, member: Member, now_s: float) -> Member:
+def _not_serving(view: ClusterView, server: Server, member: Member, unknown: Unknown) -> Member:
     assert server.status is not None
     others = (one.status for one in view.shards[server.shard].servers if one.status is not None)
     if any(one.slots_at_boot and one.config_epoch > server.status.config_epoch for one in others):
         # The successor has restarted, and would wait forever for the data of an unreachable member.
         status = replace(server.status, phase=Phase.YIELDING, slots=0, boot_slots=server.status.slots)
         return replace(member, status=status)
-    unknown = Unknown(DEPOSED, now_s)
     return replace(member, status=unknown, nodes=unknown, config=unknown)
 
 

@@ -4,8 +4,8 @@ Roles, Pods and states are always current. Metrics change at most every 30 secon
 and only after a significant change: a percentage moves by five points, the key count doubles or halves, or a
 condition flips. The operator's /metrics endpoint has the live values.
 
-The table also persists state across operator restarts: each shard's slots and data loss, and each Pod's last
-observed node ID and restart count.
+The table also persists state across operator restarts: each shard's slots, master and data loss, and each
+Pod's last observed node ID and restart count.
 """
 
 from collections.abc import Mapping
@@ -41,7 +41,6 @@ def shard_rows(
         for row in view.seen.status.get("shards") or ()
         for member in row.get("members") or ()
     }
-    masters = {row.get("shard"): row.get("master", "") for row in view.seen.status.get("shards") or ()}
     fresh = {server.pod.name: member_metrics(server) for server in view.servers}
     moved = any(_has_changed(before[pod], fresh[pod]) for pod in fresh if pod in before)
     is_refreshed = is_due and (moved or has_flipped)
@@ -57,7 +56,7 @@ def shard_rows(
             shown = fresh[server.pod.name] if is_refreshed or not kept else kept
             is_newer = is_newer or shown != kept
             members.append({**_member(shard, server, old, now_s), **shown})
-        row = _row(shard, draft, masters.get(shard.index, ""))
+        row = _row(shard, draft)
         if shard.index in durability:
             row["durability"] = str(durability[shard.index])
         rows.append({**row, "members": members})
@@ -114,13 +113,17 @@ def recorded_restarts(seen: Observation) -> dict[str, int]:
     }
 
 
-def _row(shard: Shard, draft: Draft, last_master: str) -> dict[str, Any]:
+def _row(shard: Shard, draft: Draft) -> dict[str, Any]:
     row: dict[str, Any] = {"shard": shard.index, "state": _shard_state(shard, draft)}
     if shard.was_formed and shard.slots and not shard.has_guessed_slots:
         row["slots"] = format_slots(shard.slots)
-    master = shard.master.pod.name if shard.master is not None else last_master
+    master, epoch = shard.last_master, shard.last_master_epoch
+    if shard.master is not None and shard.master.status is not None:
+        master, epoch = shard.master.pod.name, shard.master.status.config_epoch
     if master:
         row["master"] = master
+    if epoch:
+        row["masterEpoch"] = epoch
     if shard.master is None and (shard.loss_recorded or shard.index in draft.losses):
         row["dataLost"] = True
     return row

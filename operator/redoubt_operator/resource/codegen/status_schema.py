@@ -543,6 +543,7 @@ def _shard_schema() -> Schema:
             ),
             "slots": text("Slot ranges that the shard owns."),
             "master": text("Pod of the master, or of the last master if the shard has no master."),
+            "masterEpoch": {"type": "integer", "description": "Config epoch of that master."},
             "durability": text(
                 "Current guarantee: Synchronous, Pending, Asynchronous, Degraded or Blocked. Present only "
                 "with `spec.durability.mode: Synchronous`."

@@ -76,6 +76,7 @@ def test_the_status_of_a_running_cluster():
         "state": "Serving",
         "slots": "5461-10921",
         "master": "demo-1-0",
+        "masterEpoch": world.master(1).server.config_epoch,
         "copies": {"stream": "id-009/", "source": "demo-1-0", "contained": ["demo-1-1"]},
         "members": [
             {
