@@ -113,6 +113,9 @@ def next_master(
         f"Promoting Pod {candidate.pod.name}, the most up-to-date replica, because the master of shard "
         f"{shard.index} {state}."
     )
+    if shard.is_synchronous and death and shard.is_complete and waited_s * 1000 >= NODE_TIMEOUT_MS:
+        # Voters silently refuse a replica outside the roster. An assignment gets a proof or a reason.
+        return Assign(candidate, because)
     if not missing:
         return Elect(candidate, because, record.version if is_fenced else 0)
     if not is_fenced:
