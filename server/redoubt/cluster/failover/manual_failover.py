@@ -95,7 +95,7 @@ class ManualFailover:
     def force(self, now_ms: int, presumes_failure: bool) -> None:
         """Request votes without the master's help (FORCE), joining any running election.
 
-        An order that presumes the master's failure is void as soon as that master serves again.
+        A command that presumes the master's failure is void as soon as that master serves again.
         """
         self._start(now_ms)
         self._presumes_failure = presumes_failure
