@@ -1,0 +1,67 @@
+"""Decide whether a cluster's data is complete.
+
+Every step that treats the data as the authoritative copy asks `data_gaps`: backups, retention, restores,
+promotions and cutovers. The answer comes from the status, so it outlives the operator and every Pod. The
+planner passes the previous status, and all other callers pass the status of the RedoubtCluster.
+"""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from enum import StrEnum
+from typing import Any
+
+from redoubt_operator.model.conditions import DataLost
+from redoubt_operator.model.slots import SLOTS
+from redoubt_operator.plan.core.jobs import Phase, read_job_status
+from redoubt_operator.resource.backup import Bootstrap
+from redoubt_operator.resource.spec import ClusterSpec
+
+
+class GapReason(StrEnum):
+    """Why data is incomplete."""
+
+    BOOTSTRAP_UNFINISHED = "BootstrapUnfinished"
+    BOOTSTRAP_FAILED = "BootstrapFailed"
+    SLOTS_MISSING = "SlotsMissing"
+    DATA_LOST = "DataLost"
+
+
+@dataclass(frozen=True, slots=True)
+class Gap:
+    """One way in which a cluster's data is incomplete."""
+
+    reason: GapReason
+    message: str
+
+
+def data_gaps(spec: ClusterSpec, status: Mapping[str, Any], slots: int | None = None) -> tuple[Gap, ...]:
+    """Return what the cluster's data lacks. The data is complete if the result is empty.
+
+    `slots` is the number of slots whose data the cluster holds. The default is the number of served slots.
+    """
+    held = int(status.get("slots", 0)) if slots is None else slots
+    gaps = (_bootstrap_gap(spec, status), _slots_gap(held), _loss_gap(status))
+    return tuple(one for one in gaps if one is not None)
+
+
+def _bootstrap_gap(spec: ClusterSpec, status: Mapping[str, Any]) -> Gap | None:
+    phase = read_job_status(status.get("restore") or {}).phase
+    if spec.bootstrap is None or spec.bootstrap == Bootstrap() or phase is Phase.COMPLETE:
+        return None
+    what = "restore" if spec.bootstrap.replica_of is None else "migration"
+    if phase is Phase.FAILED:
+        return Gap(GapReason.BOOTSTRAP_FAILED, f"The cluster's {what} has failed.")
+    return Gap(GapReason.BOOTSTRAP_UNFINISHED, f"The cluster's {what} has not finished.")
+
+
+def _slots_gap(held: int) -> Gap | None:
+    if held >= SLOTS:
+        return None
+    return Gap(GapReason.SLOTS_MISSING, f"The cluster has only {held} of {SLOTS} slots.")
+
+
+def _loss_gap(status: Mapping[str, Any]) -> Gap | None:
+    conditions = status.get("conditions") or ()
+    if not any(one.get("type") == DataLost.name and one.get("status") == "True" for one in conditions):
+        return None
+    return Gap(GapReason.DATA_LOST, "The cluster has an unacknowledged data loss (condition DataLost).")
