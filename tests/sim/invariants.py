@@ -4,7 +4,7 @@
   count.
 - `no role, no service`: a node without a role refuses data commands and claims no slots.
 - `only a synced copy succeeds`: a new master with slots was a synced replica, was assigned with FORCE-NEWEST,
-  or owned the slots before.
+  or owned the slots before. A synchronous member passes that assignment on to the member with the proof.
 - `one writer` (if enabled): two processes never accept writes to one slot at once, regardless of epochs.
 - `own data are kept`: a former master with unreplicated writes saves `diverged-<epoch>.rdb` before a full
   sync.
@@ -45,6 +45,7 @@ class Invariants:
         self.owners: dict[int, dict[str, int]] = {}
         # The addresses that were assigned with FORCE-NEWEST.
         self.newest: set[str] = set()
+        self._nominees: set[str] = set()  # the node IDs that those members have named as their successors
         self.successions = 0
         self._seen: dict[str, Seen] = {}
         self._watches_writers = False
@@ -88,6 +89,8 @@ class Invariants:
             assert cluster.state.gates & GATE_AWAITING, f"{address} takes data commands without a role"
             assert not cluster.bus.header(0).slots or cluster.topology.myself.is_replica
         self._one_owner(address, cluster)
+        if address in self.newest and cluster.synchronous.takeover.successor:
+            self._nominees.add(cluster.synchronous.takeover.successor)
         seen = Seen(host, cluster)
         before = self._seen.get(address)
         self._seen[address] = seen
@@ -95,8 +98,10 @@ class Invariants:
             return
         if seen.is_serving and not before.is_serving:
             self.successions += 1
-            is_excused = address in self.newest
+            node_id = cluster.topology.myself.node_id
+            is_excused = address in self.newest or node_id in self._nominees
             self.newest.discard(address)
+            self._nominees.discard(node_id)
             assert is_excused or not before.was_unsynced_replica, f"{address} succeeds without a synced copy"
         if seen.is_syncing and not before.is_syncing and before.has_own_writes:
             kept = [path for path in host.disk if "/diverged-" in path]

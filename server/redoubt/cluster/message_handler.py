@@ -48,12 +48,12 @@ class MessageHandler(BusHandler):
 
     def link_lost(self, node: ClusterNode, was_alive: bool, now_ms: int) -> None:
         """Redial immediately. If the process is gone, its kernel refuses the connection."""
-        node.has_hung_up = True
+        node.hung_up_ms = now_ms
         if was_alive and not node.flags & (NOADDR | HANDSHAKE):
             self.cluster.gossip.dial(node, now_ms)
 
     def refused(self, node: ClusterNode, dialed_ms: int, now_ms: int) -> None:
-        self.cluster.lease.refused(node, dialed_ms, now_ms)
+        self.cluster.lease.refused(node, dialed_ms, self.cluster.notifications.lost_ms(), now_ms)
         self.cluster.failures.refused(node, now_ms)
         self.cluster.voter.connection_refused(node, now_ms)
 
@@ -172,7 +172,7 @@ class MessageHandler(BusHandler):
             cluster.bus.attach_inbound(node)
         node.pong_received_ms = now_ms
         node.ping_sent_ms = 0
-        node.has_hung_up = False
+        node.hung_up_ms = 0
         if sent_ms > node.recheck_ms:
             node.recheck_ms = 0
         if not message.mark_flags & messages.MARK_STALE_CLAIM:

@@ -57,9 +57,11 @@ class Audit:
     def __init__(self, cluster: Cluster, disturbances: Disturbances, journals: list[Journal]) -> None:
         self.cluster, self.disturbances, self.journals = cluster, disturbances, journals
         self.world, self.layout = cluster.world, cluster.layout
+        # A person has given up a proof, so the status must report a loss that it cannot rule out.
+        self.is_loss_accepted = False
         self._replicated: set[Write] = set()
         self._witnessed: set[Write] = set()
-        self._destroyed: set[Write] = set()
+        self._destroyed: dict[Write, int] = {}  # with the time at which the last copy ended
         self._dropped: set[Write] = set()  # by the running process that had acknowledged them
         # By process: since when the operator has been able to query it, and when it last ran.
         self._observed_since_ms: dict[object, int] = {}
@@ -135,7 +137,8 @@ class Audit:
                 history = self.history_of(placed.address, journal)
                 missing = [one for one in missing if not one.is_in(history)]
             files = self._loadable_files() if missing else []
-            self._destroyed |= {one for one in missing if not any(one.token in data for data in files)}
+            gone = [one for one in missing if not any(one.token in data for data in files)]
+            self._destroyed |= dict.fromkeys(gone, self.world.now_ms)
 
     def _may_destroy(self) -> bool:
         """Return whether the current disturbances can destroy the last copy of a write in this spec."""
@@ -160,12 +163,16 @@ class Audit:
     # At the end.
 
     def check_one_master(self, journal: Journal) -> None:
-        """Check that no master acknowledges a write that its successor lacks, once that successor has."""
+        """Check that no master acknowledges a write that its successor lacks, once that successor has.
+
+        If the successor's writes have no copy left, an earlier master has the newest data and may resume.
+        """
         newest: Write | None = None
         processes: set[object] = set()
         for write in sorted(journal.acknowledged, key=lambda one: one.acknowledged_ms):
             # The epochs start again if no member of the cluster has survived.
-            if newest is None or write.epoch > newest.epoch or write.process not in processes:
+            is_new = write.process not in processes or self._destroyed.get(newest, NEVER) <= write.sent_ms
+            if newest is None or write.epoch > newest.epoch or is_new:
                 newest = write
                 processes.add(write.process)
             elif write.member != newest.member and write.position >= newest.position:
@@ -246,7 +253,7 @@ class Audit:
 
     def check_no_false_alarm(self, histories: dict[Journal, bytes]) -> None:
         """Check that DataLost has a cause. A server cannot know whether a client has received its reply."""
-        if not self.cluster.holds("DataLost") or self.world.bursts:
+        if not self.cluster.holds("DataLost") or self.world.bursts or self.is_loss_accepted:
             return
         for journal, history in histories.items():
             applied = set(tokens_of(history))

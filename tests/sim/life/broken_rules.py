@@ -62,7 +62,7 @@ RULES: Final = (
         "(node, FOREVER_MS, now_ms)",
         seed=1473,
     ),
-    BrokenRule("an-exited-witness-is-needed", LEASE, "if node.has_hung_up:", "if False:"),
+    BrokenRule("an-exited-witness-is-needed", LEASE, "if not node.hung_up_ms:", "if True:"),
     BrokenRule(
         "long-work-starves-the-bus",
         "server/redoubt/hooks/long_work.py",

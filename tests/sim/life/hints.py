@@ -26,6 +26,7 @@ def follow_hints(life: Life) -> None:
         claims = [one for one in RETIRE.findall(blocker["hint"]) if one in volumes]
         if ANNOTATION_ACCEPT_DATA_LOSS in blocker["hint"] and life.layout.durability != "asynchronous":
             cluster.annotate(ANNOTATION_ACCEPT_DATA_LOSS, f"{blocker['shard']} {life.world.now_ms}")
+            life.audit.is_loss_accepted = True
         elif claims and all(volumes[one][0].uid in cluster.kubernetes.stranded() for one in claims):
             for name in claims:
                 volumes[name] = (replace(volumes[name][0], is_retired=True), volumes[name][1])

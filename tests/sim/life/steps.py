@@ -109,6 +109,9 @@ def lose_node(life: Life, step: Step, victim: Placed) -> None:
             cluster.kubernetes.lose_node(placed.pod.name)
         placed.is_held = True
     cluster.kubernetes.nodes.pop(machine, None)
+    for claim, node in (cluster.kubernetes.pinned or {}).items():
+        if node == machine:
+            life.world.discard(cluster.kubernetes.volumes[claim][1])
 
 
 # Faults of the operator.

@@ -6,7 +6,8 @@ renewal to stand for election. A node without running witnesses needs no lease.
 
 A witness has exited if it says so, or if it closes its link and then refuses connections. The local proxy of
 a service mesh looks the same when it dies, but then closes the clients' connections too. A refusal therefore
-releases only the connections that were open before it.
+releases only the connections that were open before it. If the operator's connection has closed together with
+the witness's link, later evidence counts for nothing: the operator may have promoted that witness meanwhile.
 
 As a witness, this node confirms nothing to an excluded node, and reports when that node's lease has ended.
 
@@ -91,10 +92,14 @@ class WitnessLease:
                 self._asked_ms = now_ms
                 self.gossip.ping(node, now_ms)
 
-    def refused(self, node: ClusterNode, dialed_ms: int, now_ms: int) -> None:
+    def refused(self, node: ClusterNode, dialed_ms: int, operator_lost_ms: int, now_ms: int) -> None:
         """Note an exit. A refusal alone could come from a firewall."""
-        if node.has_hung_up:
-            self._note_exit(node, dialed_ms, now_ms)
+        if not node.hung_up_ms:
+            return
+        self._note_exit(node, dialed_ms, now_ms)
+        earliest_ms, latest_ms = node.answered_ms - REFUSAL_MS_MAX, node.hung_up_ms + REFUSAL_MS_MAX
+        if node.exited_ms and operator_lost_ms and earliest_ms <= operator_lost_ms <= latest_ms:
+            node.is_exit_doubted = True
 
     def heard(self, node: ClusterNode, message: Message, now_ms: int) -> None:
         """Note an exit or a return. A yielding master flags itself FAIL and has not returned yet."""
@@ -105,7 +110,7 @@ class WitnessLease:
 
     def _note_exit(self, node: ClusterNode, covers_until_ms: int, now_ms: int) -> None:
         # After the end of the lease, the witness may have attested the fence before it exited.
-        if node.exited_ms or now_ms <= self.end_ms():
+        if not node.is_exit_doubted and (node.exited_ms or now_ms <= self.end_ms()):
             node.exited_ms = now_ms
             node.exit_covers_until_ms = max(node.exit_covers_until_ms, covers_until_ms)
             self._cover_clients()
@@ -122,6 +127,7 @@ class WitnessLease:
             if is_new and not self.topology.running_witnesses():
                 self._needed_ms = now_ms
             node.exited_ms = node.exit_covers_until_ms = 0
+            node.is_exit_doubted = False
             self._cover_clients()
 
     def check_exits(self, now_ms: int) -> None:

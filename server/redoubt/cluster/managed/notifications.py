@@ -23,6 +23,7 @@ class Notifications:
         self.state = state
         self.watchlist = watchlist
         self._session_ids: list[int] = []
+        self._connected_ms = 0
         self._unanswered: list[ClusterNode] = []
         self._role_changes = 0
         self._has_symptom = False
@@ -36,10 +37,18 @@ class Notifications:
         sessions = [self.state.sessions.get(one) for one in self._session_ids]
         return any(ctx is not None and ctx.active_ms >= since_ms for ctx in sessions)
 
+    def lost_ms(self) -> int:
+        """Return the last tick with a subscriber, or 0 if one is connected or none ever was."""
+        return 0 if self._is_connected() else self._connected_ms
+
+    def _is_connected(self) -> bool:
+        return any(one in self.state.sessions for one in self._session_ids)
+
     def tick(self, role_changes: int, has_symptom: bool, now_ms: int) -> None:
         """Notify the subscribers of any change since the last tick."""
-        if not self._session_ids:
+        if not self._is_connected():
             return
+        self._connected_ms = now_ms
         unanswered = self._unanswered_nodes(now_ms)
         is_unchanged = role_changes == self._role_changes and has_symptom == self._has_symptom
         if is_unchanged and unanswered == self._unanswered:

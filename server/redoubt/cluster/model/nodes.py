@@ -77,9 +77,10 @@ class ClusterNode:
         self.is_refusing = False  # connections are refused, so the process is gone
         self.reports: dict[str, int] = {}  # failure reports: reporter ID -> time in ms
         # Witness leases (`witness_lease.py`).
-        self.has_hung_up = False  # the node closed the outbound link, and has not answered since
+        self.hung_up_ms = 0  # when the node closed the outbound link, or 0 if it has answered since
         self.exited_ms = 0  # the latest evidence of the node's exit, or 0 if the node may be running
         self.exit_covers_until_ms = 0  # that evidence holds for the clients that had connected by then
+        self.is_exit_doubted = False  # a failure of the local proxy would explain that evidence too
         self.confirmed_ms = 0  # when the local node last renewed the node's lease
         self.bound_ms = 0  # since when the node is known to regard the local process as running
         # Elections.
