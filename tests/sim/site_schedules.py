@@ -9,8 +9,10 @@ number to a list and increments a counter. The checks:
 - Every acknowledged write is in the final list, in order, unless a forced promotion has lost it.
 - A forced promotion keeps a prefix of each shard's writes, and the old primary saves the rest to a file.
 - Each counter equals the length of its list, and all members of a shard end with the same data.
+- The standbys follow every failover without a person's help.
 
-At most one member of a shard is down at a time, so a failover within a site loses nothing.
+At most one member of a shard is down at a time, so a failover within a site loses only the last writes of a
+master that is cut off.
 """
 
 from __future__ import annotations
@@ -143,8 +145,9 @@ class Schedule:
         self.group.join()
         self.world.watchers.append(self._check_one_writer)
         writers = [Writer(self, block) for block in BLOCKS]
+        steps = [self.fault, self.fault, self.switch_over, self.switch_over, self.force, self.cut_off_master]
         for _ in range(STEPS):
-            self.random.choice([self.fault, self.fault, self.switch_over, self.switch_over, self.force])()
+            self.random.choice(steps)()
         self.recover()
         self.is_writing = False
         self.world.run(REPLY_LIMIT_MS)
@@ -217,6 +220,24 @@ class Schedule:
         delay_ms = self.random.choice((1, 40, 150))
         self.tell(f"delay {delay_ms} ms")
         self.group.set_delay(delay_ms)
+
+    def cut_off_master(self) -> None:
+        """Partition a master from its own site, but not from the other sites."""
+        self.recover()
+        self.world.run(REPLY_LIMIT_MS)  # Slot migrations end.
+        site, shard = self.random.choice([self.primary, *self.group.sites]), self.random.randrange(SHARDS)
+        master, since_ms = site.master_of(shard), self.world.now_ms
+        self.tell(f"cut {master} off from {site.name}")
+        site.cut_off([master])
+        self.world.run(self.random.choice((400, 2_500, 5_000)))
+        self.recover()
+        if site is self.primary and site.master_of(shard) != master:
+            stored = self._stored(site)
+            self.writes = [
+                one
+                for one in self.writes
+                if (one.block, one.number) in stored or one.shard != shard or one.acknowledged_ms < since_ms
+            ]
 
     def switch_over(self) -> None:
         """Change site-primary one site at a time, with faults in between."""

@@ -37,6 +37,12 @@ class SiteCluster(Shards):
             if self.is_running(address):
                 self.cluster(address).state.config.assign([(n, v.split() or [""]) for n, v in named.items()])
 
+    def cut_off(self, addresses: list[str]) -> None:
+        """Partition some members from the rest of this site."""
+        for first, second in product(addresses, self.addresses()):
+            if second not in addresses:
+                self.world.cut(first, second)
+
     def status(self, address: str) -> dict[str, str | int]:
         return {
             name.removeprefix("site-"): value for name, value in self.cluster(address).state.sites.status()

@@ -124,7 +124,7 @@ def test_failovers_restarts_resharding_and_switchovers_need_no_full_sync(config)
 @pytest.mark.parametrize("is_held_back", [True, False])
 def test_a_standby_is_never_ahead_of_the_replicas_that_can_take_over(monkeypatch, is_held_back):
     if not is_held_back:
-        monkeypatch.setattr(Downstream, "_horizon", lambda self, current: -1)
+        monkeypatch.setattr(Downstream, "_horizon", lambda self, current, offsets: -1)
     group = filled().join()
     eu, before = group.eu, group.full_syncs()
     master, replica = eu.members[0]

@@ -2,7 +2,10 @@
 
 A standby is an observer of the replication stream, so it never counts for WAIT or a commit, and no write
 waits for it. It receives only what a local replica has acknowledged. Otherwise a failover at this site could
-leave the standby ahead of the new master, and force a full sync between regions.
+leave the standby ahead of the new master, and the standby would refuse that master.
+
+If no replica acknowledges, either the replicas have failed or this master is cut off and about to be
+replaced. The write gate tells which: the standbys continue once the site has confirmed this master again.
 """
 
 from __future__ import annotations
@@ -23,7 +26,7 @@ from redoubt.state.server import Session
 
 # Slightly less than a tick, so that each regular tick sends a heartbeat.
 HEARTBEAT_MS: Final = 90
-# Replicas acknowledge every second. A replica that is silent for longer no longer holds back the standbys.
+# Replicas acknowledge every second. A replica that is silent for longer has failed, or is unreachable.
 REPLICA_SILENT_MS: Final = 2_000
 # A switchover starts only if the standby needs at most this long for the remaining writes.
 SWITCHOVER_LAG_MS_MAX: Final = 1_000
@@ -59,6 +62,8 @@ class Downstream:
         # The offset for which acknowledgements were requested, while the standbys wait for it.
         self._awaited_offset = -1
         self._rejoin_until_ms = 0
+        # Since when no replica has been acknowledging, or 0.
+        self._alone_since_ms = 0
 
     @property
     def is_waiting(self) -> bool:
@@ -98,6 +103,7 @@ class Downstream:
             offset=replication.offset,
             inherited_offset=replication.offset2 - 1 if replication.offset2 > 0 else replication.offset,
             history=replication.history_text(),
+            copies=self.directory.copies(),
         )
 
     def _enroll(self, ctx: Session, hello: Hello) -> None:
@@ -106,7 +112,7 @@ class Downstream:
             raise CommandError(b"ERR This connection already replicates")
         peer.is_observer = True
         peer.framing = FrameWriter(hello.compresses)
-        peer.horizon = self._horizon(0)
+        peer.horizon = self._horizon(0, self._acknowledged_offsets())
         self.standbys.append(Standby(hello.site, peer))
 
     def acknowledged(self, link: Link, data: bytes) -> None:
@@ -153,22 +159,35 @@ class Downstream:
 
     def release(self) -> None:
         """Advance the horizon of each standby to the acknowledged offset."""
-        horizons = [self._horizon(max(one.peer.horizon, 0)) for one in self.standbys]
+        offsets = self._acknowledged_offsets()
+        horizons = [self._horizon(max(one.peer.horizon, 0), offsets) for one in self.standbys]
         for standby, horizon in zip(self.standbys, horizons, strict=True):
             self.master.set_horizon(standby.peer, horizon)
         if all(horizon < 0 or horizon >= self._awaited_offset for horizon in horizons):
             self._awaited_offset = -1
 
-    def _horizon(self, current: int) -> int:
-        """Return the offset that a failover would keep, or -1 if no replica could take over."""
-        replication, now_ms = self.site.replication, self.site.state.now_ms
+    def _acknowledged_offsets(self) -> list[int]:
+        """Return the offset of each replica that is not silent, and note when the last one falls silent."""
+        now_ms = self.site.state.now_ms
         offsets = [
             peer.ack_offset
             for peer in self.master.peers
             if peer.is_counted() and now_ms - peer.ack_ms <= REPLICA_SILENT_MS
         ]
+        self._alone_since_ms = 0 if offsets else self._alone_since_ms or now_ms
+        return offsets
+
+    def _horizon(self, current: int, offsets: list[int]) -> int:
+        """Return the offset that a failover would keep, or -1 if no replica is about to take over."""
+        site, replication = self.site, self.site.replication
         if not replication.synchronous.is_on:
-            return max(offsets, default=-1)
+            if offsets or not site.topology.myself.replicas:
+                return max(offsets, default=-1)
+            return (
+                -1
+                if site.cluster.gate.is_confirmed_since(self._alone_since_ms, site.state.now_ms)
+                else current
+            )
         committed = [
             one for one in [*offsets, replication.offset] if replication.synchronous.is_committed(one)
         ]

@@ -64,15 +64,16 @@ class WitnessLease:
 
     def end_ms(self) -> int:
         """Return when the lease ends."""
-        return min(self._renewed_ms(), FOREVER_MS - WITNESS_LEASE_MS) + WITNESS_LEASE_MS
+        return min(self.renewed_ms(), FOREVER_MS - WITNESS_LEASE_MS) + WITNESS_LEASE_MS
 
     def permits_candidacy(self, now_ms: int) -> bool:
         """Return whether this replica is on a side that the operator cannot have given up."""
-        if now_ms - self._renewed_ms() <= CANDIDACY_MS:
+        if now_ms - self.renewed_ms() <= CANDIDACY_MS:
             return True
         return all(node.is_refusing for node in self.topology.running_witnesses())
 
-    def _renewed_ms(self) -> int:
+    def renewed_ms(self) -> int:
+        """Return when a witness last renewed the lease."""
         witnesses = self.topology.running_witnesses()
         if not witnesses:
             return FOREVER_MS
@@ -86,7 +87,7 @@ class WitnessLease:
         self._cover_clients()
         if not self.topology.witnesses.node_ids or now_ms - self._asked_ms < REPEAT_MS:
             return
-        is_due = now_ms - self._renewed_ms() > RENEW_MS
+        is_due = now_ms - self.renewed_ms() > RENEW_MS
         for node in self.topology.running_witnesses():
             if not node.ping_sent_ms and (is_due or (is_present and not self._is_needed_by(node))):
                 self._asked_ms = now_ms

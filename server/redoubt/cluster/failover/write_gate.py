@@ -62,6 +62,13 @@ class WriteGate:
         """Return whether this master can rule out that a replica was elected in its place."""
         return now_ms <= self.deadline_ms
 
+    def is_confirmed_since(self, since_ms: int, now_ms: int) -> bool:
+        """Return whether this master is confirmed, and has renewed each of its leases since this time."""
+        if not self.is_confirmed(now_ms) or self.lease.renewed_ms() < since_ms:
+            return False
+        heard_ms = [voter.heard_ms for voter in self._others()]
+        return not self.needs_quorum() or self._of_majority(heard_ms) >= since_ms
+
     def is_needed(self) -> bool:
         """Return whether this node is a master that depends on voters or on witnesses."""
         has_witnesses = self.topology.myself.owns_slots and bool(self.topology.witnesses.node_ids)
