@@ -2956,6 +2956,14 @@ spec:
                         completeUntil:
                           type: string
                           description: Every earlier write was replicated.
+                  missingSlots:
+                    type: integer
+                    description: Slots without a copy here.
+                  rejoined:
+                    type: array
+                    description: Sites linked since a forced promotion.
+                    items:
+                      type: string
                   newerStandby:
                     type: string
                     description: Reachable standby site that has more writes than this site.
@@ -6414,6 +6422,14 @@ spec:
                         completeUntil:
                           type: string
                           description: Every earlier write was replicated.
+                  missingSlots:
+                    type: integer
+                    description: Slots without a copy here.
+                  rejoined:
+                    type: array
+                    description: Sites linked since a forced promotion.
+                    items:
+                      type: string
                   newerStandby:
                     type: string
                     description: Reachable standby site that has more writes than this site.

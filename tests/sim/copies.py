@@ -8,6 +8,7 @@ The audit trusts nothing that the product reports. It searches every process and
 - `known-loss-is-reported`: if the primary lacks a write, the status names a copy that has the write. DataLost
   is true if an operator has had time to see that the write was not replicated.
 - `no-loss-is-invented`: DataLost is false at every site that has never lacked an acknowledged write.
+- `linked-means-complete`: a standby that reports a link without lag serves the same writes as the primary.
 """
 
 from __future__ import annotations
@@ -161,6 +162,14 @@ class Audited(Pair):
                 [lost] = [one for one in site.kubernetes.status["conditions"] if one["type"] == "DataLost"]
                 is_right = lost["status"] == "False" or site.name in self._have_lacked
                 assert is_right, f"no-loss-is-invented: {site.name}: {lost['message']}"
+
+    def check_linked(self) -> None:
+        def is_wrong(site: ManagedSite) -> bool:
+            is_linked = site.condition("SitesLinked")[0] == "True" and site.sites.get("lagSeconds") == 0
+            return is_linked and not self.served(self.primary) <= self.served(site)
+
+        is_right = self.reaches(lambda: not any(map(is_wrong, self.standbys())), PATIENCE_MS)
+        assert is_right, "linked-means-complete: a standby lacks writes"
 
     # Time.
 

@@ -15,12 +15,15 @@ from collections import Counter
 from random import Random
 from typing import Any
 
+from redoubt.sites.full_sync import SLOT_WAIT_MS
 from testbed.simulator.hash_seed import pin_hash_seed
 from tests.sim.copies import Audited
 from tests.sim.managed_sites import ManagedSite
 
 # A master notices a silent replica, and the modelled operator reconciles, within this time.
 NOTICE_MS = 9_000
+# Longer than any wait of a standby for one of its shards.
+UNEQUAL_MS = SLOT_WAIT_MS + NOTICE_MS
 
 
 class Schedule:
@@ -59,6 +62,7 @@ class Schedule:
             lags += [self.cut_site, self.cut_site]
             faults += [self.force, self.force]
             works += [self.switch_over]
+            works += [self.scale_sites, self.scale_sites] * ("topology" not in stage.spec)
         if "storage" in stage.spec:
             works += [self.hibernate, self.delete_claims]
         if stage.spec["shards"] > 1 and stage.standbys():
@@ -139,6 +143,26 @@ class Schedule:
         for site in self.stage.sites.values():
             site.edit(shards=1)
         self.stage.reaches(lambda: not self.stage.members(self.stage.primary, 1), 10_000)
+
+    def scale_sites(self) -> None:
+        """Give each site its own number of shards for a while, with or without a link."""
+        stage = self.stage
+        stage.settle()
+        if self.random.random() < 0.7:
+            stage.isolate(stage.primary)
+            stage.run(NOTICE_MS)
+        shards = stage.primary.fields["shards"] % 2 + 1
+        for site in stage.sites.values():
+            if site is stage.primary or self.random.random() < 0.3:
+                stage.tell(f"{site.name} wants {shards} shards")
+                site.edit(shards=shards)
+        stage.reaches(lambda: len(stage.primary.masters()) == shards and stage.primary.is_idle(), NOTICE_MS)
+        stage.write(size=self.random.choice((1, 20_000, 20_000)))
+        stage.heal()
+        stage.reaches(stage.is_settled, UNEQUAL_MS)
+        stage.check_linked()
+        for site in stage.sites.values():
+            site.edit(shards=shards)
 
     def update(self) -> None:
         self._site().edit(image=f"redoubt-server:{self.stage.world.now_ms}")

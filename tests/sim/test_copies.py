@@ -8,7 +8,7 @@ from redoubt_operator.plan import planner
 from testbed.simulator.world import World
 from tests.marks import SLOW_MODULE
 from tests.sim.copies import Audited, on_disk
-from tests.sim.copy_schedules import NOTICE_MS, Schedule
+from tests.sim.copy_schedules import NOTICE_MS, UNEQUAL_MS, Schedule
 from tests.sim.operator_model import OperatorModel
 from tests.sim.seeds import seeds
 
@@ -270,6 +270,40 @@ def test_a_reverted_manifest_causes_no_failback_but_a_later_request_does():
     for site in (us, eu):
         stage.name_primary(site)
         stage.settle()
+
+
+def test_a_failback_that_is_requested_while_the_former_primary_hibernates_happens_when_it_wakes():
+    stage = Audited(replicasPerShard=0, **AOF)
+    eu, us = stage.sites.values()
+    split_and_force(stage, us)
+    stage.settle()
+    eu.edit(hibernate=True)
+    stage.wait(lambda: not eu.kubernetes.pods and us.sites["link"] == "Down", "eu hibernates")
+    stage.name_primary(eu)
+    stage.run(2_000)
+    assert us.condition("PrimarySiteApplied") == ("False", "SwitchoverPending")
+    written = stage.write(us)
+    eu.edit(hibernate=False)
+    stage.settle()
+    assert written and written <= stage.served(eu)
+
+
+def test_a_standby_keeps_its_complete_copy_until_it_has_the_shard_that_was_added_during_an_outage():
+    stage = Audited(replicasPerShard=0, config={"repl-backlog-size": "16384"})
+    eu, us = stage.sites.values()
+    before = stage.served(us)
+    stage.isolate(us)
+    stage.wait(lambda: eu.sites["link"] == "Down", "eu notices the outage")
+    eu.edit(shards=2)
+    stage.wait(lambda: len(eu.masters()) == 2 and eu.is_idle(), "eu scales out")
+    stage.write(size=200_000)
+    stage.heal()
+    stage.run(UNEQUAL_MS)
+    assert stage.served(us) == before and "SiteWaitingForShard" in us.blockers()
+    assert us.condition("SitesLinked")[0] == us.condition("SwitchoverReady")[0] == "False"
+    us.edit(shards=2)
+    stage.settle()
+    assert (stage.served(us), kept(us)) == (stage.acknowledged, [])
 
 
 def test_a_standby_drops_the_shards_that_were_removed_during_an_outage():

@@ -6,6 +6,7 @@ import pytest
 
 from redoubt_operator.model import actions as do
 from redoubt_operator.model.names import ANNOTATION_FORCE_PROMOTION, ANNOTATION_REBALANCE, ANNOTATION_RESYNC
+from redoubt_operator.plan.core.completeness import data_gaps
 from tests.marks import SLOW_MODULE
 from tests.sim.managed_sites import TAGS, ManagedSite, Pair
 
@@ -118,6 +119,45 @@ def test_the_primary_waits_for_the_standbys_new_shard_and_only_the_primary_moves
     pair.wait(lambda: len(us.kubernetes.pods) == len(eu.kubernetes.pods) == 4, "both remove the shard")
     pair.wait_linked()
     assert (us.keys(), done(us, do.MigrateSlots), us.operator.refusals) == (ALL, [], [])
+
+
+def with_missing_shard() -> tuple[Pair, ManagedSite]:
+    pair = Pair(replicasPerShard=0)
+    eu, us = pair.add("eu"), pair.add("us", shards=1)
+    pair.wait(eu.is_idle, "eu runs")
+    assert eu.write("first") == ALL
+    pair.wait(lambda: "SiteWaitingForShard" in us.blockers(), "us names the remedy")
+    assert 0 < us.keys() < ALL
+    return pair, us
+
+
+def test_a_standby_with_fewer_shards_is_incomplete_until_it_has_them():
+    pair, us = with_missing_shard()
+    assert [us.condition(name) for name in ("Ready", "SitesLinked", "SwitchoverReady")] == [
+        ("False", "AwaitingPrimarySite"),
+        ("False", "SlotsMissing"),
+        ("False", "NotCaughtUp"),
+    ]
+    [gap] = data_gaps(us.operator.spec, us.kubernetes.status)
+    assert "only 8192 of" in gap.message
+    us.edit(shards=2)
+    pair.wait_linked()
+    assert (us.keys(), data_gaps(us.operator.spec, us.kubernetes.status)) == (ALL, ())
+
+
+def test_a_standby_with_fewer_shards_is_promoted_only_with_consent_and_claims_no_complete_copy():
+    pair, us = with_missing_shard()
+    pair.cut()
+    us.edit(primary="us")
+    us.annotate(ANNOTATION_FORCE_PROMOTION, "1")
+    pair.wait(lambda: "lastPromotion" in us.sites, "a decision")
+    assert us.sites["lastPromotion"]["result"] == "Refused"
+    assert "only 8192 of" in us.sites["lastPromotion"]["message"]
+    us.annotate(ANNOTATION_FORCE_PROMOTION, "1 accept-stale")
+    pair.wait(lambda: us.sites["lastPromotion"]["result"] == "Done", "the promotion ends")
+    message = us.sites["lastPromotion"]["message"]
+    assert "No complete copy" in message and "every write" not in message
+    assert "completeUntil" not in us.sites["shards"][0] and us.write("new") == ALL
 
 
 def test_rolling_updates_at_both_sites_need_no_full_sync():

@@ -319,7 +319,7 @@ def _add_cutover(added: argparse.ArgumentParser) -> None:
 def _add_promote(added: argparse.ArgumentParser) -> None:
     about = "promote without the primary site, and lose the writes that this site has not received"
     added.add_argument("--force", action="store_true", help=about)
-    about = "with --force: promote this site although another standby has more writes"
+    about = "with --force: promote this site although it lacks slots, or another standby has more writes"
     added.add_argument("--accept-stale", action="store_true", help=about)
     _add_waiting(added, "the site is not the primary", RESULT_TIMEOUT_S)
 

@@ -14,6 +14,10 @@ def possible_losses(status: Json) -> list[str]:
         "Warning: a forced promotion loses the writes that this site has not received.",
         f"Replication: {link_text(sites)}.",
     ]
+    if missing := sites.get("missingSlots"):
+        lines.append(
+            f"This site has no copy of {missing} hash slots, so all keys of those slots can be lost."
+        )
     for row in _shards(status):
         # A shard with a working link has no completeUntil, because the time would change constantly.
         has_copy = row.get("link") == "Up" or row.get("completeUntil")

@@ -242,6 +242,7 @@ class SitesLinked(ConditionType):
     LINKED = Reason("Linked", TRUE)
     LINK_DOWN = Reason("LinkDown", FALSE)
     SYNCING = Reason("Syncing", FALSE)
+    SLOTS_MISSING = Reason("SlotsMissing", FALSE)
     LAGGING = Reason("Lagging", FALSE)
     UNSUPPORTED = Reason("Unsupported", FALSE)
 

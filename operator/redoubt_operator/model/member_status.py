@@ -128,6 +128,7 @@ class MemberStatus:
     site_promoting: bool = False
     site_forced: bool = False
     site_has_data: bool = False
+    site_missing_slots: int = -1  # An older server does not report it.
     site_dataset_dropped: bool = False
     site_link: str = ""
     site_lag_ms: int = -1

@@ -3,8 +3,8 @@
 The snapshot loads beside the old dataset, which stays readable. Before the sync starts, `Safeguards` keep
 whatever the sync could destroy:
 
-1. Slots that no other shard of this site has yet. The sync waits for a limited time, because two shards that
-   have exchanged slots would wait for each other.
+1. Slots that no other shard of this site has yet. If this site has all shards of the primary, the sync
+   waits for a limited time, because two shards that have exchanged slots would wait for each other.
 2. Writes that the primary may lack, and the slots of step 1 after that time, in a diverged file.
 3. The whole dataset, in the RDB file, if both datasets may not fit in memory.
 """
@@ -23,7 +23,7 @@ from redoubt.replication.diverged import DivergedSave
 from redoubt.replication.history import Verdict, parse_history
 from redoubt.replication.sync_receiver import SyncReceiver
 from redoubt.replication.upstream_position import Position
-from redoubt.sites.messages import Record, decode
+from redoubt.sites.messages import Answer, Record, decode
 from redoubt.sites.replica_stream import waiting_for
 from redoubt.sites.site import Reason, Site
 from redoubt.sites.slots import SlotFollower
@@ -73,19 +73,21 @@ class Safeguards:
             return False
         return now_ms >= self._retry_ms or self.is_expendable
 
-    def permit_sync(self, source: Record, source_bytes: int, verdict: Verdict, now_ms: int) -> bool:
+    def permit_sync(self, source: Record, answer: Answer, verdict: Verdict, now_ms: int) -> bool:
         """Return whether a full sync may start now. Otherwise begin the next step of the preparation."""
         site = self.site
         if not any(map(len, site.state.keyspaces)):
             return True
         if orphaned := self.slots.orphaned_by(source):
-            self._awaited, self._slots_until_ms = source, self._slots_until_ms or now_ms + SLOT_WAIT_MS
+            self._awaited = source
+            if not self._slots_until_ms or self.slots.lacks_shard_of(answer.copies):
+                self._slots_until_ms = now_ms + SLOT_WAIT_MS
             if now_ms < self._slots_until_ms:
                 site.report(Reason.WAITING_FOR_SHARD, waiting_for(orphaned))
                 return False
         if not self.permit_discard(Verdict.UNKNOWN if orphaned and verdict is Verdict.CONTAINS else verdict):
             return False
-        if not self.has_saved_dump and not site.state.log.is_on and not self._do_both_fit(source_bytes):
+        if not self.has_saved_dump and not site.state.log.is_on and not self._do_both_fit(answer.used_bytes):
             dump = self._dump()
             dump.cancel_background(now_ms)  # A running save lacks the latest writes.
             if dump.save_in_background(now_ms):

@@ -172,6 +172,7 @@ class Sites(SitesHook):
             ("site-promoting", int(term is not None and not term.is_active)),
             ("site-forced", int(term is not None and term.epoch > 1 and not term.previous)),
             ("site-has-data", int(record is not None)),
+            ("site-missing-slots", 0 if is_primary else self.slots.without_copy().bit_count()),
             ("site-dataset-dropped", int(site.replication.is_dataset_dropped)),
             ("site-link", self.upstream.stage()),
             ("site-lag-ms", 0 if is_primary else self.upstream.lag_ms()),

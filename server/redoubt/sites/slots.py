@@ -12,8 +12,9 @@ from __future__ import annotations
 
 from typing import Final
 
+from redoubt.cluster.slots import ALL_SLOTS
 from redoubt.sites.directory import Directory
-from redoubt.sites.messages import Record
+from redoubt.sites.messages import Copy, Record
 from redoubt.sites.site import Site
 
 # A replica that stalls must not keep the slots from moving. `redoubt.cluster.migration.target` does the same.
@@ -46,6 +47,20 @@ class SlotFollower:
             if self.directory.report_of(owner) is None:  # After a restart, its claim is still unknown.
                 missing &= ~owner.slots
         return missing
+
+    def without_copy(self) -> int:
+        """Return the slots whose keys no shard of this site has received, whichever shard owns them."""
+        site, record = self.site, self.site.record
+        is_related = record is not None and site.term is not None and record.term.group == site.term.group
+        copied = record.slots if record is not None and is_related else 0
+        for _, report in self.directory.others():
+            copied |= report.slots
+        return ALL_SLOTS & ~copied
+
+    def lacks_shard_of(self, copies: tuple[Copy, ...]) -> bool:
+        """Return whether another site has keys in a shard that does not exist at this site."""
+        shards = {self.site.shard(), *[report.shard for _, report in self.directory.others()]}
+        return any(one.has_keys and one.shard not in shards for one in copies)
 
     def take_missing(self, now_ms: int) -> bool:
         """Advance the taking of slots. Return whether this master has all its slots."""

@@ -266,9 +266,10 @@ class Transitions:
             site.stream.timestamps.note_write(now_ms)
         if record is not None:
             site.cluster.migrations.abort_inherited_imports(now_ms)
-        inherited_ms = (
-            0 if record is None or record.term.primary == site.name else self.upstream.complete_ms()
-        )
+        myself, inherited_ms = site.topology.myself, 0
+        # The link says nothing about the writes to slots that this shard owns but has never received.
+        if record is not None and record.term.primary != site.name and not myself.slots & ~record.slots:
+            inherited_ms = self.upstream.complete_ms()
         site.stream.ensure_backlog()
         site.stream.put_site_field(UPSTREAM_FIELD, b"")
         # A site that has applied the same seal has the same data, and continues here without a full sync.
@@ -276,7 +277,6 @@ class Transitions:
         if record is not None and record.seal:
             origin = Origin(record.seal, replication.replid, replication.offset, site.stream.database)
             self.downstream.expect_standbys(now_ms)
-        myself = site.topology.myself
         lineage = record.lineage if record is not None else new_id(site.state.random)
         written = Record(lineage, site.shard(), term, term, myself.slots, myself.config_epoch)
         written = replace(written, origin=origin, inherited_ms=inherited_ms, inherited=inherited)

@@ -278,7 +278,7 @@ class Upstream(LinkOwner):
         verdict = containment.judge(site, self._answer)
         if not sources.is_authoritative(site, name, source):
             self._fail(Reason.REFUSED, f"site {name} no longer has the writes that this shard lacks")
-        elif self.safeguards.permit_sync(source, self._answer.used_bytes, verdict, self.state.now_ms):
+        elif self.safeguards.permit_sync(source, self._answer, verdict, self.state.now_ms):
             log.info("Full resynchronization with site %s", name)
             site.problem = None
             self.sync = IncomingSync(site, f"site {name}", replid, offset)

@@ -37,9 +37,11 @@ class Gap:
 def data_gaps(spec: ClusterSpec, status: Mapping[str, Any], slots: int | None = None) -> tuple[Gap, ...]:
     """Return what the cluster's data lacks. The data is complete if the result is empty.
 
-    `slots` is the number of slots whose data the cluster holds. The default is the number of served slots.
+    `slots` is the number of slots whose data the cluster holds. The default is the number of served slots,
+    or of the slots that a standby site has received if that number is lower.
     """
-    held = int(status.get("slots", 0)) if slots is None else slots
+    copied = SLOTS - int((status.get("sites") or {}).get("missingSlots", 0))
+    held = min(int(status.get("slots", 0)), copied) if slots is None else slots
     gaps = (_bootstrap_gap(spec, status), _slots_gap(held), _loss_gap(status))
     return tuple(one for one in gaps if one is not None)
 

@@ -1,6 +1,6 @@
 """Report the role, the links and the lag in `status.sites`, in conditions and in blockers.
 
-A standby is Ready once it has a copy of every shard, also while its link is down: it still serves reads, and
+A standby is Ready once it has a copy of every slot, also while its link is down: it still serves reads, and
 can be promoted. `SitesLinked` reports the links, and `PrimarySiteApplied` an unfinished switchover.
 """
 
@@ -18,6 +18,7 @@ from redoubt_operator.plan.core.draft import WAITING_S, Blocker, Draft
 from redoubt_operator.plan.core.messages import named, sentences
 from redoubt_operator.plan.core.view import ClusterView, Shard
 from redoubt_operator.plan.failover.switchover import ACCEPTED, DONE
+from redoubt_operator.plan.sites.gaps import MISSING_FIELD, copy_gap, missing_slots
 from redoubt_operator.plan.sites.group import (
     HELD_EMPTY,
     PRIMARY,
@@ -31,7 +32,14 @@ from redoubt_operator.plan.sites.group import (
 )
 from redoubt_operator.plan.sites.requests import OVERRIDABLE, PROMOTION, RESYNC
 from redoubt_operator.plan.sites.settings import unsupported_pods, why_handover_waits
-from redoubt_operator.plan.sites.switchover import STALE_FIELD, newer_standby, stale_request, switchover_ready
+from redoubt_operator.plan.sites.switchover import (
+    REJOINED_FIELD,
+    STALE_FIELD,
+    newer_standby,
+    rejoined_sites,
+    stale_request,
+    switchover_ready,
+)
 from redoubt_operator.resource.sites import Sites
 from redoubt_operator.resource.spec import ClusterSpec
 
@@ -133,6 +141,9 @@ def report_site_problems(spec: ClusterSpec, view: ClusterView, draft: Draft, now
                 hint += f" {_promotion_advice(view)}"
             hint = hint.replace("CLUSTER", view.seen.meta.name)
             draft.block(replace(blocker, evidence=evidence, hint=hint))
+    linked = _linked(spec, spec.sites, view)
+    if is_lasting and not reported and linked.reason == SitesLinked.SLOTS_MISSING.name:
+        draft.block(replace(_BLOCKERS["WaitingForShard"], evidence=linked.message))
 
 
 def _promotion_advice(view: ClusterView) -> str:
@@ -164,6 +175,8 @@ def site_readiness(spec: ClusterSpec, view: ClusterView) -> tuple[Condition, ...
         if lacking := [index for index, one in statuses.items() if one is None or not one.site_has_data]:
             message = f"Waiting for the first copy of {named('shard', lacking)} from site {term.primary}."
             return (Ready.AWAITING_PRIMARY_SITE(message),)
+        if gap := copy_gap(spec, view):
+            return (Ready.AWAITING_PRIMARY_SITE(f"{gap.message} Waiting for site {term.primary}."),)
     elif role != PRIMARY or any(one and one.site_role == "standby" for one in statuses.values()):
         message = (
             f"This site refuses writes, and site {term.primary} is not known to have ended its promotion."
@@ -176,8 +189,8 @@ def site_conditions(spec: ClusterSpec, view: ClusterView, draft: Draft) -> tuple
     """Return the three conditions of a site, or () for a cluster without sites."""
     if spec.sites is None:
         return ()
-    term = current_term(spec.sites, view)
-    return (_linked(spec.sites, term, view), _applied(spec.sites, term, view, draft), switchover_ready(view))
+    checks = switchover_ready(spec, view)
+    return (_linked(spec, spec.sites, view), _applied(spec.sites, checks, view, draft), checks)
 
 
 def describe_sites(spec: ClusterSpec, view: ClusterView, draft: Draft) -> dict[str, Any]:
@@ -187,7 +200,12 @@ def describe_sites(spec: ClusterSpec, view: ClusterView, draft: Draft) -> dict[s
     term, before = current_term(spec.sites, view), view.seen.status.get("sites") or {}
     links = _links(spec.sites, term, view)
     worst = max((one.state for one in links), key=LINK_STATES.index, default=DOWN)
-    remarks = {"newerStandby": newer_standby(view), STALE_FIELD: stale_request(spec.sites, view)}
+    remarks = {
+        "newerStandby": newer_standby(view),
+        STALE_FIELD: stale_request(spec.sites, view),
+        REJOINED_FIELD: rejoined_sites(spec.sites, view),
+        MISSING_FIELD: missing_slots(spec, view),
+    }
     return {
         "role": term.role_of(spec.sites),
         "primary": term.primary,
@@ -258,7 +276,8 @@ def _link_fields(state: str, lag_ms: int, complete_until_ms: int) -> dict[str, A
     return fields
 
 
-def _linked(sites: Sites, term: Term, view: ClusterView) -> Condition:
+def _linked(spec: ClusterSpec, sites: Sites, view: ClusterView) -> Condition:
+    term = current_term(sites, view)
     links, is_primary = _links(sites, term, view), term.primary == sites.self_
     if unsupported_pods(view):
         return SitesLinked.UNSUPPORTED("The server image does not support spec.sites.")
@@ -271,6 +290,10 @@ def _linked(sites: Sites, term: Term, view: ClusterView) -> Condition:
         return SitesLinked.LINK_DOWN(message)
     if syncing := [one.shard for one in links if one.state == SYNCING]:
         return SitesLinked.SYNCING(f"A full sync of {named('shard', syncing)} is in progress.")
+    if gap := copy_gap(spec, view):
+        return SitesLinked.SLOTS_MISSING(
+            f"{gap.message} No shard replicates the rest from site {term.primary}."
+        )
     if lagging := [one.shard for one in links if one.lag_ms >= LAGGING_S * 1000]:
         message = f"A standby is at least {LAGGING_S} s behind in {named('shard', lagging)}."
         return SitesLinked.LAGGING(message)
@@ -279,7 +302,8 @@ def _linked(sites: Sites, term: Term, view: ClusterView) -> Condition:
     return SitesLinked.LINKED(f"Every shard replicates from site {term.primary}.")
 
 
-def _applied(sites: Sites, term: Term, view: ClusterView, draft: Draft) -> Condition:
+def _applied(sites: Sites, checks: Condition, view: ClusterView, draft: Draft) -> Condition:
+    term = current_term(sites, view)
     if term.is_promoting:
         message = f"Site {term.primary} is becoming the primary. If a site was lost, force a promotion."
         return PrimarySiteApplied.PROMOTING(message)
@@ -290,7 +314,6 @@ def _applied(sites: Sites, term: Term, view: ClusterView, draft: Draft) -> Condi
             f"Ignoring spec.sites.primary: {sites.primary}, which was set before that site rejoined after a "
             f"forced promotion. Set it to {sites.self_}. Fail back when SitesLinked is true."
         )
-    checks = switchover_ready(view)
     if work := why_handover_waits(sites, view, draft):
         message = f"The switchover to site {sites.primary} waits for {work} to complete."
     elif sites.self_ in (term.primary, sites.primary) and checks.status == "False":

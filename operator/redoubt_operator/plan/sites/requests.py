@@ -11,10 +11,12 @@ from typing import Any, Final
 from redoubt_operator.model.actions import PromoteSite, ResyncSite
 from redoubt_operator.model.names import ACCEPT_STALE, ANNOTATION_FORCE_PROMOTION, ANNOTATION_RESYNC
 from redoubt_operator.model.timestamps import rfc3339, seconds
+from redoubt_operator.plan.core.completeness import Gap
 from redoubt_operator.plan.core.draft import SOON_S, Draft, target
 from redoubt_operator.plan.core.messages import named, sentences
 from redoubt_operator.plan.core.view import ClusterView
 from redoubt_operator.plan.failover.switchover import ACCEPTED, DONE, FAILED, REFUSED, REQUEST_LENGTH_MAX
+from redoubt_operator.plan.sites.gaps import copy_gap
 from redoubt_operator.plan.sites.group import (
     PRIMARY,
     Term,
@@ -44,7 +46,7 @@ def handle_site_requests(spec: ClusterSpec, view: ClusterView, draft: Draft, now
         if outcome := _promote(spec.sites, term, last, view, draft, now_s):
             draft.site_requests[PROMOTION] = {**last, **outcome, "at": rfc3339(now_s)}
     elif request := _new_request(view, ANNOTATION_FORCE_PROMOTION, last):
-        decision = _decide_promotion(spec.sites, term, request, view)
+        decision = _decide_promotion(spec.sites, term, request, view, copy_gap(spec, view))
         draft.site_requests[PROMOTION] = {"request": request, **decision, "at": rfc3339(now_s)}
         draft.requeue(SOON_S)
     if request := _new_request(view, ANNOTATION_RESYNC, before.get(RESYNC) or {}):
@@ -57,7 +59,7 @@ def _new_request(view: ClusterView, annotation: str, last: Row) -> str:
     return "" if request == last.get("request") else request
 
 
-def _decide_promotion(sites: Sites, term: Term, request: str, view: ClusterView) -> Row:
+def _decide_promotion(sites: Sites, term: Term, request: str, view: ClusterView, gap: Gap | None) -> Row:
     if not term.epoch:
         refusal = "This site has never replicated another site. To use it on its own, remove spec.sites."
     elif term.role_of(sites) == PRIMARY and not held_masters(view):
@@ -71,10 +73,16 @@ def _decide_promotion(sites: Sites, term: Term, request: str, view: ClusterView)
             f"Site {better} has writes that this site lacks. Promote site {better} instead. To promote this "
             f"site anyway, use --{ACCEPT_STALE}, or add the word {ACCEPT_STALE} to the annotation."
         )
+    elif gap and ACCEPT_STALE not in request.split():
+        refusal = (
+            f"{gap.message} A promotion loses all keys of the other slots. To promote this site anyway, use "
+            f"--{ACCEPT_STALE}, or add the word {ACCEPT_STALE} to the annotation."
+        )
     elif term.role_of(sites) == PRIMARY:
         return {"result": ACCEPTED, "message": f"Site {sites.self_} resumes without its standby's data."}
     else:
-        return {"result": ACCEPTED, "message": f"Promoting site {sites.self_} without site {term.primary}."}
+        message = f"Promoting site {sites.self_} without site {term.primary}."
+        return {"result": ACCEPTED, "message": sentences(message, gap.message if gap else "")}
     return {"result": REFUSED, "message": refusal}
 
 
@@ -117,11 +125,13 @@ def _losses(term: Term, view: ClusterView) -> str:
     shards = [one for one in view.shards if not one.is_empty]
     times_ms = {one.index: (status := master_status(one)) and status.site_complete_until_ms for one in shards}
     known = [one for one in times_ms.values() if one]
-    unknown = [index for index, one in times_ms.items() if not one]
-    return sentences(
-        f"It has every write from before {rfc3339(min(known) / 1000)}." if known else "",
-        f"No replicated write of the old primary is known for {named('shard', unknown)}." if unknown else "",
-    )
+    since = f"every write from before {rfc3339(min(known) / 1000)}" if known else ""
+    if unknown := [index for index, one in times_ms.items() if not one]:
+        return sentences(
+            f"No complete copy of the old primary's data is known for {named('shard', unknown)}",
+            f"Each other shard has {since}" if known else "",
+        )
+    return f"It has {since}." if known else ""
 
 
 def _resync(sites: Sites, view: ClusterView, draft: Draft) -> Row:

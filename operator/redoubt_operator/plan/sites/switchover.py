@@ -9,13 +9,16 @@ from redoubt_operator.model.condition_type import Condition
 from redoubt_operator.model.conditions import SwitchoverReady
 from redoubt_operator.plan.core.messages import named, sentences
 from redoubt_operator.plan.core.view import ClusterView
+from redoubt_operator.plan.sites.gaps import copy_gap
 from redoubt_operator.plan.sites.group import current_term, master_status, standby_lags_ms
 from redoubt_operator.resource.sites import Sites
+from redoubt_operator.resource.spec import ClusterSpec
 
 STALE_FIELD: Final = "staleRequest"
+REJOINED_FIELD: Final = "rejoined"
 
 
-def switchover_ready(view: ClusterView) -> Condition:
+def switchover_ready(spec: ClusterSpec, view: ClusterView) -> Condition:
     """Return the SwitchoverReady condition. The first shard with an obstacle supplies the reason."""
     statuses = {one.index: master_status(one) for one in view.shards if not one.is_empty}
     for index, status in statuses.items():
@@ -24,14 +27,16 @@ def switchover_ready(view: ClusterView) -> Condition:
             return SwitchoverReady.relay("False", status.site_switchover, message)
     if unseen := [index for index, one in statuses.items() if one is None or not one.site_switchover]:
         return SwitchoverReady.NOT_SEEN(f"No master reports the checks for {named('shard', unseen)}.")
+    if gap := copy_gap(spec, view):
+        return SwitchoverReady.NOT_CAUGHT_UP(gap.message)
     return SwitchoverReady.READY("A switchover would succeed.")
 
 
 def stale_request(sites: Sites, view: ClusterView) -> str:
     """Return `spec.sites.primary` if it would undo a forced promotion by accident, or else "".
 
-    A person fails back after the other site has rejoined. A GitOps tool reverts the field at its next sync,
-    while that site is still away. Such a value stays ignored until the field changes.
+    A person fails back after the other site has rejoined, even if that site is away again. A GitOps tool
+    reverts the field at its next sync, before that. Such a value stays ignored until the field changes.
     """
     before, term = view.seen.status.get("sites") or {}, current_term(sites, view)
     if sites.primary == sites.self_:
@@ -42,9 +47,18 @@ def stale_request(sites: Sites, view: ClusterView) -> str:
         return ""
     if before.get(STALE_FIELD) == sites.primary:
         return sites.primary
-    has_rejoined = any(sites.primary in standby_lags_ms(shard) for shard in view.shards)
+    has_rejoined = sites.primary in rejoined_sites(sites, view)
     # A restored resource has no status that could say when the field was set.
     return sites.primary if term.is_forced and not (has_rejoined and before.get("epoch")) else ""
+
+
+def rejoined_sites(sites: Sites, view: ClusterView) -> list[str]:
+    """Return the sites that have replicated this site at any time since its forced promotion."""
+    before, term = view.seen.status.get("sites") or {}, current_term(sites, view)
+    names = set(before.get(REJOINED_FIELD) or ()) if before.get("epoch") == term.epoch else set()
+    if term.is_forced:
+        names |= {name for shard in view.shards for name in standby_lags_ms(shard)}
+    return [one.name for one in sites.others if one.name in names]
 
 
 def newer_standby(view: ClusterView) -> str:

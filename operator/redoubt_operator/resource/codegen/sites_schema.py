@@ -46,6 +46,8 @@ def sites_status_schema() -> Schema:
         "epoch": _field("integer", "Number of the primary's term."),
         **deepcopy(link),
         "shards": _field("array", "Link of each shard.", items={"type": "object", "properties": shard}),
+        "missingSlots": _field("integer", "Slots without a copy here."),
+        "rejoined": _field("array", "Sites linked since a forced promotion.", items={"type": "string"}),
         "newerStandby": _field("string", "Reachable standby site that has more writes than this site."),
         "staleRequest": _field("string", "Value of `spec.sites.primary` that is ignored as outdated."),
         "lastPromotion": _field("object", "Last `redoubt.dev/force-promotion`.", properties=request),
