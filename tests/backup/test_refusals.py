@@ -199,6 +199,8 @@ def test_asked_again_with_its_id_a_backup_is_not_made_twice(server: ServerProces
     assert outcome(*create, "--name", "new", "--id", "7") == made
     assert refusal(*create, "--name", "new", "--id", "8").startswith("BackupExists: ")
     assert {name.partition("/")[0] for name in files(tmp_path)} == {"new"}
+    assert outcome("prune", "--store", tmp_path, "old", "new") == {"deleted": ["old", "new"]}
+    assert not files(tmp_path)
     assert backup(*create, "--verify").stdout.endswith(" ms, 20 keys verified\n")
 
 

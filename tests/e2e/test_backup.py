@@ -57,7 +57,7 @@ def check_security(platform: Platform) -> None:
         read_backup({"spec": {"clusterName": "x", "store": {"claimName": "backups"}}}),
     )
     assert isinstance(cluster, ClusterSpec) and isinstance(spec, BackupSpec)
-    pod = backup_pod("x", "uid", "restricted", spec, cluster, "10.0.0.1", 1, "redoubt-operator:0.1.0", ())
+    pod = backup_pod("x", "uid", "restricted", spec, cluster, "10.0.0.1", 1, "redoubt-operator:0.1.0")
     platform.kubectl("create", "namespace", "restricted")
     try:
         level = "pod-security.kubernetes.io/enforce=restricted"

@@ -393,6 +393,10 @@ spec:
               verifiedKeys:
                 type: integer
                 description: Number of keys loaded during verification.
+              dataLost:
+                type: boolean
+                description: Whether the cluster had an unacknowledged data loss during the backup. Retention
+                  keeps the newest backup without this mark.
               podDeleted:
                 type: boolean
                 description: Whether the operator has deleted the backup Pod, which is the final step.

@@ -19,6 +19,7 @@ from redoubt_operator.kube.resources import BACKUPS, CLUSTERS, Json
 from redoubt_operator.kubectl.operations import Outcome, Refused
 from redoubt_operator.kubectl.restore_time import check_time, time_field
 from redoubt_operator.model.names import API_VERSION, KIND
+from redoubt_operator.plan.backup.backups import AFTER_LOSS
 from redoubt_operator.plan.core.conditions import ADOPTED
 from redoubt_operator.plan.core.jobs import Phase
 from redoubt_operator.plan.scaling.autoscaling import autoscaled_fields
@@ -58,6 +59,8 @@ async def begin_restore(
         source = _named(chosen)
         shards = shards or (None if old else chosen["status"].get("shards"))
         note = _omitted(chosen, old) if old else _defaults_warning(cluster, new)
+        if chosen["status"].get("dataLost"):
+            note = f"Warning: {chosen['metadata']['name']}: {AFTER_LOSS} {note}".rstrip()
     elif old is not None and "archive" in known:
         if not wanted.is_unchecked:
             check_time(old, wanted.time_ms, time.time())
@@ -115,7 +118,14 @@ def _select_backup(found: list[Json], cluster: str, name: str | None, *, has_arc
         hint = " To restore from the archive, use --time latest." if has_archive else ""
         listing = f"`kubectl redoubt backups {cluster}` lists the backups"
         raise Refused(f"there is no {which} of {cluster}. {listing}.{hint}")
-    return max(whole, key=lambda one: str(one["status"].get("createdAt", "")))
+    whole.sort(key=lambda one: str(one["status"].get("createdAt", "")), reverse=True)
+    intact = [one["metadata"]["name"] for one in whole if not one["status"].get("dataLost")]
+    if whole[0]["status"].get("dataLost") and intact:
+        raise Refused(
+            f"the newest backup of {cluster}, {whole[0]['metadata']['name']}, was taken after a data loss. "
+            f"The last backup from before the loss is {intact[0]}. Choose a backup with --backup"
+        )
+    return whole[0]
 
 
 def _named(backup: Json) -> dict[str, Any]:

@@ -15,7 +15,7 @@ import asyncio
 import logging
 import time
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from typing import Any, Final
 
 from redoubt_operator.act.backoff import is_refusal
@@ -31,7 +31,9 @@ from redoubt_operator.model.timestamps import seconds
 from redoubt_operator.observe import projection
 from redoubt_operator.observe.job_pods import progress_of, with_warning
 from redoubt_operator.plan.backup.backups import Source, Step, next_step, refused_step
-from redoubt_operator.plan.backup.schedules import expired_backups, is_current, next_schedule_step, overdue_s
+from redoubt_operator.plan.backup.retention import expired_backups, is_current, needed_backups
+from redoubt_operator.plan.backup.schedules import next_schedule_step, overdue_s
+from redoubt_operator.plan.core.completeness import data_gaps
 from redoubt_operator.plan.core.jobs import Phase, read_job_status
 from redoubt_operator.plan.core.origin import is_copy_by_status
 from redoubt_operator.plan.manifests.job_resources import with_observed_size
@@ -145,8 +147,7 @@ class BackupController:
             meta = backup["metadata"]
             pod = pods.get((meta["namespace"], names.backup_pod_name(meta["name"])))
             owner = (meta["namespace"], (meta.get("labels") or {}).get(names.LABEL_SCHEDULE, ""))
-            replaces = replaced_by(backup, by_name.get(owner), backups, time.time())
-            await self._guarded(names.BACKUP_KIND, self._backup, backup, pod, replaces)
+            await self._guarded(names.BACKUP_KIND, self._backup, backup, pod, by_name.get(owner), backups)
 
     async def _guarded(self, kind: str, step: Callable[..., Any], resource: Json, *rest: Any) -> None:
         """Run one resource's step. A failure must neither block other resources nor end the operator."""
@@ -191,21 +192,27 @@ class BackupController:
             self._clusters.add(key)
         return key in self._clusters
 
-    async def _backup(self, backup: Json, pod: JobPod | None, replaces: tuple[str, ...]) -> None:
-        spec = read_backup(backup)
+    async def _backup(
+        self, backup: Json, pod: JobPod | None, schedule: Json | None, backups: list[Json]
+    ) -> None:
+        spec, namespace = read_backup(backup), backup["metadata"]["namespace"]
         journal = read_job_status(backup.get("status") or {})
+        expired: tuple[str, ...] = ()
+        if pod is None and journal.phase is Phase.COMPLETE and schedule is not None:
+            needed = needed_backups(await self._kube.list_objects(CLUSTERS, namespace, {}))
+            expired = replaced_by(backup, schedule, backups, time.time(), needed)
         source = Source()
-        if pod is None and not isinstance(spec, InvalidSpec) and not journal.is_over:
-            source = await self._source(backup["metadata"]["namespace"], spec.cluster_name)
+        if not isinstance(spec, InvalidSpec) and (expired or not journal.is_over):
+            source = await self._source(namespace, spec.cluster_name)
         if pod is not None:
-            pod = await with_warning(self._kube, backup["metadata"]["namespace"], pod)
+            pod = await with_warning(self._kube, namespace, pod)
         progress = await progress_of(pod) if pod is not None and pod.exit_code is None else {}
-        step = next_step(backup, spec, source, pod, progress, replaces, self._image, time.time())
+        step = next_step(backup, spec, source, pod, progress, expired, self._image, time.time())
         try:
             if step.create is not None and not await self._create_pod(backup, step.create):
                 return
         except ApiError as error:
-            if not is_refusal(error):
+            if not is_refusal(error) or journal.is_over:
                 raise
             step = refused_step(backup, spec, step, error.api_message, time.time())
         await self._finish_step(backup, step)
@@ -243,32 +250,36 @@ class BackupController:
             await self._kube.apply_status(meta["namespace"], meta["name"], meta["uid"], status, resource)
 
     async def _source(self, namespace: str, cluster: str) -> Source:
-        """Find a ready member of the cluster to back up from."""
+        """Find a ready member of the cluster to back up from, and what the cluster's data lacks."""
         manifest = await self._kube.get(CLUSTERS, namespace, cluster)
         if manifest is None:
             return Source(missing=f"RedoubtCluster {cluster} does not exist in this namespace.")
         spec, _ = spec_in_effect(manifest)
         if isinstance(spec, InvalidSpec):
             return Source(missing=f"The spec of RedoubtCluster {cluster} is invalid.")
+        gaps = data_gaps(spec, manifest.get("status") or {})
         pods = await self._kube.list_objects(PODS, namespace, names.cluster_selector(cluster))
         members = [projection.pod(one) for one in pods]
         ready = [one.ip for one in members if one.is_ready and one.container.state is ContainerState.RUNNING]
         if not ready:
-            return Source(missing=f"No Pod of RedoubtCluster {cluster} is ready.")
+            return Source(missing=f"No Pod of RedoubtCluster {cluster} is ready.", gaps=gaps)
         is_copy = is_copy_by_status(manifest)
         if is_copy is None:
             return Source(missing=f"RedoubtCluster {cluster} has not been reconciled yet.")
-        return Source(with_observed_size(spec, members), min(ready), "", manifest["metadata"]["uid"], is_copy)
+        uid = manifest["metadata"]["uid"]
+        return Source(with_observed_size(spec, members), min(ready), "", uid, is_copy, gaps)
 
 
-def replaced_by(backup: Json, schedule: Json | None, backups: list[Json], now_s: float) -> tuple[str, ...]:
-    """Return the names that this backup's Pod deletes from its store after it has succeeded."""
-    if schedule is None or not is_current(schedule, backup):
+def replaced_by(
+    backup: Json, schedule: Json, backups: list[Json], now_s: float, needed: Collection[str] = ()
+) -> tuple[str, ...]:
+    """Return the names of the backups to delete from the store of a complete backup."""
+    if not is_current(schedule, backup):
         return ()
     spec = read_schedule(schedule)
     if isinstance(spec, InvalidSpec):
         return ()
-    return expired_backups(schedule, spec, _made_by(schedule, backups), now_s)
+    return expired_backups(schedule, spec, _made_by(schedule, backups), now_s, needed)
 
 
 def backup_health(schedules: list[Json], backups: list[Json], now_s: float) -> list[BackupHealth]:

@@ -50,6 +50,8 @@ def parser() -> argparse.ArgumentParser:
             help="convert the file for this server (default: write the file as stored)",
         )
     _named(_verb(verbs, "delete", "delete a backup or an archive timeline from the store"))
+    prune = _verb(verbs, "prune", "delete several backups, and only warn about those that cannot be deleted")
+    prune.add_argument("names", nargs="+", metavar="NAME", help="name of a backup, which may be gone already")
     about = "generate an encryption key and print it"
     verbs.add_parser("key", help=about, description=_sentence(about)).set_defaults(json=False, report="")
     return root

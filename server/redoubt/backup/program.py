@@ -111,7 +111,7 @@ def _create(args: argparse.Namespace, environment: Mapping[str, str]) -> Outcome
 
 
 def _delete_replaced(store: Store, made: str, names: list[str]) -> list[str]:
-    """Delete the backups named by --replaces and return their names. A failure is only a warning."""
+    """Delete backups other than `made`, and return their names. A failure is only a warning."""
     deleted = []
     for name in names:
         try:
@@ -273,6 +273,14 @@ def _delete(args: argparse.Namespace, environment: Mapping[str, str]) -> Outcome
     return {"name": args.name}, f"Deleted {args.name}"
 
 
+def _prune(args: argparse.Namespace, environment: Mapping[str, str]) -> Outcome:
+    store = _store(args, environment)
+    deleted = _delete_replaced(store, "", args.names)
+    if not deleted:
+        raise TransferError(Reason.STORE_FAILED, f"no backup was deleted from {store.url}")
+    return {"deleted": deleted}, f"Deleted {', '.join(deleted)}"
+
+
 def _key(args: argparse.Namespace, environment: Mapping[str, str]) -> Outcome:
     key = new_key()
     return {"key": key}, key.rstrip("\n")
@@ -287,6 +295,7 @@ VERBS: Final[dict[str, Callable[[argparse.Namespace, Mapping[str, str]], Outcome
     "export": _open,
     "open": _open,
     "delete": _delete,
+    "prune": _prune,
     "key": _key,
 }
 

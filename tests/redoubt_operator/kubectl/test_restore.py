@@ -107,6 +107,18 @@ def test_the_old_cluster_may_be_gone(
     assert ended.errors.endswith(".source: shop/cache")
 
 
+def test_a_backup_from_after_a_loss_is_restored_only_by_name(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    api = api_with(**OLD)
+    api.objects[f"{API}/redoubtbackups/night-1"]["status"]["dataLost"] = True
+    serve_soon(api, monkeypatch)
+    ended = command(api, tmp_path, capsys, "restore", "cache", "again")
+    assert ended.status == 1 and "The last backup from before the loss is night-0." in ended.errors
+    ended = command(api, tmp_path, capsys, "restore", "cache", "again", "--backup", "night-1")
+    assert ended.status == 0 and "Warning: night-1: The cluster had an unacknowledged" in ended.errors
+
+
 def test_a_restore_never_writes_over_data(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     ended = command(api_with(**OLD), tmp_path, capsys, "restore", "cache", "cache")
     assert ended.status == 1

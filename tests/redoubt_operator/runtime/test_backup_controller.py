@@ -14,7 +14,8 @@ from redoubt_operator.model.observation import JobPod
 from redoubt_operator.model.timestamps import seconds
 from redoubt_operator.observe import projection
 from redoubt_operator.plan.backup.backups import Source, Step, next_step
-from redoubt_operator.plan.backup.schedules import due_times, expired_backups, next_schedule_step
+from redoubt_operator.plan.backup.retention import expired_backups
+from redoubt_operator.plan.backup.schedules import due_times, next_schedule_step
 from redoubt_operator.plan.core.jobs import ATTEMPTS_MAX
 from redoubt_operator.resource.backup import ScheduleSpec
 from redoubt_operator.resource.spec import ClusterSpec, InvalidSpec, read_spec
@@ -70,7 +71,7 @@ def test_a_backup_pod_has_minimal_privileges() -> None:
     line = " ".join(container["args"])
     assert line.startswith("create --report /run/redoubt-report --progress-host $(POD_IP) ")
     assert "--progress-port 9121 --name monday --id uid" in line
-    assert "--from 10.0.0.7:6379 --bandwidth 52428800 --replaces old --key /etc/redoubt-key/key" in line
+    assert "--from 10.0.0.7:6379 --bandwidth 52428800 --key /etc/redoubt-key/key" in line
     assert "--store s3://backups/redoubt --endpoint http://s3" in line
     assert credential_files(pod) == {
         "AWS_ACCESS_KEY_ID": "s3",
@@ -141,6 +142,22 @@ def test_a_pod_that_has_ended_well_completes_the_backup_and_goes() -> None:
     assert after.delete is not None and after.event is None and after.status == done.status
     gone = step(backup(dict(done.status), verify="Restore"))
     assert gone.create is None and gone.status == {**done.status, "podDeleted": True}
+
+
+@pytest.mark.parametrize(
+    ("exit_code", "report"), [(0, {"deleted": ["old"]}), (75, {"reason": "StoreFailed"})]
+)
+def test_a_second_pod_deletes_the_expired_backups_once(exit_code: int, report: dict[str, Any]) -> None:
+    done = step(backup({"phase": "Running", "attempts": 1}), ended(0))
+    pruning = step(backup(dict(done.status)))
+    assert pruning.create is not None and pruning.status == done.status
+    words = pruning.create["spec"]["containers"][0]["args"]
+    assert words[0] == "prune" and "old" in words and "--key" not in words
+    assert step(backup(dict(done.status)), replace(RUNNING, attempt=2)) == Step(done.status)
+    pruned = step(backup(dict(done.status)), replace(ended(exit_code, **report), attempt=2))
+    assert pruned.delete is not None
+    expected = {**done.status, "deleted": report.get("deleted", []), "podDeleted": True}
+    assert step(backup(dict(pruned.status))) == Step(expected)
 
 
 def test_trouble_that_may_pass_is_tried_again_and_ever_later() -> None:
@@ -298,7 +315,7 @@ def test_a_schedule_follows_the_clocks_of_its_zone() -> None:
 
 
 def test_retention_applies_keep_last_and_keep_for() -> None:
-    backups = [made(day) for day in range(1, 8)]
+    backups = [made(day) for day in range(1, 9)]
     now_s = at("2024-01-08T03:00:00")
     for keep, expected in (
         ({"keepLast": 3}, ["01", "02", "03", "04", "05"]),
@@ -332,8 +349,8 @@ def scheduled(day: int, phase: str = "Complete", name: str = "nightly") -> dict[
 
 
 def test_a_backup_deletes_only_backups_of_its_own_schedule_cluster_and_store() -> None:
-    backups = [scheduled(1), scheduled(2, name="weekly"), made(3)]
-    now_s, new = at("2024-01-08T03:00:00"), scheduled(8, "Pending")
+    now_s, new = at("2024-01-08T03:00:00"), scheduled(8)
+    backups = [scheduled(1), scheduled(2, name="weekly"), made(3), new]
     assert replaced_by(new, schedule(keepLast=1), backups, now_s) == ("nightly-01",)
     for other in ({"store": {"claimName": "disk"}}, {"clusterName": "staging"}):
         assert replaced_by(new | {"spec": SPEC | other}, schedule(keepLast=1), backups, now_s) == ()

@@ -1,7 +1,10 @@
 """Plan the next step of a RedoubtBackup and compute its status.
 
 A job Pod (core/jobs.py) creates the backup. This module turns the job's state into kstatus conditions, status
-fields and Events. A finished backup never changes again.
+fields and Events. A backup waits while its cluster's data is incomplete (core/completeness.py). A cluster
+that has lost data is still backed up, and that backup gets the mark `dataLost`.
+
+A second Pod of the same name deletes the backups that a complete backup has displaced (retention.py).
 """
 
 from collections.abc import Mapping
@@ -13,6 +16,7 @@ from redoubt_operator.model.identity import copy_prefix
 from redoubt_operator.model.names import LABEL_SCHEDULE
 from redoubt_operator.model.observation import JobPod, Manifest
 from redoubt_operator.model.timestamps import rfc3339
+from redoubt_operator.plan.core.completeness import Gap, GapReason, has_loss
 from redoubt_operator.plan.core.jobs import (
     BACKOFF_FIRST_S,
     BACKOFF_MAX_S,
@@ -26,7 +30,7 @@ from redoubt_operator.plan.core.jobs import (
     refused,
 )
 from redoubt_operator.plan.core.messages import abridged, counted
-from redoubt_operator.plan.manifests.job_pods import backup_pod
+from redoubt_operator.plan.manifests.job_pods import backup_pod, prune_pod
 from redoubt_operator.resource.backup import BackupSpec, Verification
 from redoubt_operator.resource.spec import ClusterSpec, InvalidSpec
 
@@ -42,6 +46,8 @@ REPORT_FIELDS: Final = {
     "verifiedKeys": "verifiedKeys",
 }
 """Maps each key of the Pod's report to its status field."""
+KEPT_FIELDS: Final = (*REPORT_FIELDS.values(), "location", "deleted", "dataLost")
+AFTER_LOSS: Final = "The cluster had an unacknowledged data loss, so the backup may lack data."
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,6 +61,13 @@ class Source:
     """Explains why no member is ready."""
     uid: str = ""
     is_copy: bool = False
+    gaps: tuple[Gap, ...] = ()
+
+    @property
+    def obstacle(self) -> str:
+        """Why no backup can start now, or ""."""
+        waits = [one.message for one in self.gaps if one.reason is not GapReason.DATA_LOST]
+        return self.missing or " ".join(waits)
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,17 +87,20 @@ def next_step(
     source: Source,
     work: JobPod | None,
     progress: Mapping[str, Any],
-    replaces: tuple[str, ...],
+    expired: tuple[str, ...],
     image: str,
     now_s: float,
 ) -> Step:
-    """Return the next step of a backup. `progress` is the running Pod's own progress report."""
+    """Return the next step of a backup. `progress` is the running Pod's own progress report.
+
+    `expired` names the backups to delete if this backup is complete.
+    """
     meta, before = resource["metadata"], resource.get("status") or {}
     journal = _with_full_message(read_job_status(before), before)
     if source.is_copy and (schedule := (meta.get("labels") or {}).get(LABEL_SCHEDULE)):
         prefix = copy_prefix(schedule, source.uid)
-        replaces = tuple(name for name in replaces if name.startswith(prefix))
-        if not meta["name"].startswith(prefix):
+        expired = tuple(name for name in expired if name.startswith(prefix))
+        if not meta["name"].startswith(prefix) and not journal.is_over:
             message = (
                 "This backup belongs to the original of this restored cluster, so it does not run again."
             )
@@ -93,6 +109,9 @@ def next_step(
     if isinstance(spec, InvalidSpec):
         wrong = JobStatus(Phase.FAILED, reason="InvalidSpec", message="; ".join(spec.messages))
         return _failed_step(resource, journal, wrong, spec, now_s)
+    if journal.is_over:
+        own = work if work is not None and work.owner_uid == meta["uid"] else None
+        return _clean_up(resource, spec, journal, source, own, expired, image, now_s)
     if work is not None and work.owner_uid != meta["uid"]:
         message = (
             f"Pod {work.name} already exists and does not belong to this backup. Delete that Pod, or rename "
@@ -100,9 +119,11 @@ def next_step(
         )
         taken = JobStatus(Phase.PENDING, journal.attempts, reason="NameTaken", message=message)
         return Step(_status(resource, taken, spec, {}, now_s))
-    after, pod_action = advance_job(journal, work, source.missing, now_s)
+    after, pod_action = advance_job(journal, work, source.obstacle, now_s)
     found = dict(work.report) if work is not None and after.phase is Phase.COMPLETE else {}
-    status = _status(resource, after, spec, found, now_s)
+    # The snapshots start at an unknown moment of the job, so a loss that is reported at any time counts.
+    is_marked = after.phase in (Phase.RUNNING, Phase.COMPLETE) and has_loss(source.gaps)
+    status = _status(resource, after, spec, found, now_s, is_marked=is_marked)
     if after.phase is Phase.RUNNING and progress:
         status["progress"] = dict(progress)
     create = None
@@ -117,13 +138,36 @@ def next_step(
             source.address,
             after.attempts,
             image,
-            replaces,
             source.uid,
         )
     delete = work if pod_action is PodAction.DELETE else None
     if after.is_over and work is None:
         status["podDeleted"] = True
     return Step(status, create, delete, _event(journal, after, status))
+
+
+def _clean_up(
+    resource: Manifest,
+    spec: BackupSpec,
+    journal: JobStatus,
+    source: Source,
+    work: JobPod | None,
+    expired: tuple[str, ...],
+    image: str,
+    now_s: float,
+) -> Step:
+    """Delete the Pod of a finished backup, and then the expired backups. The next backup tries again."""
+    meta, status = resource["metadata"], _status(resource, journal, spec, {}, now_s)
+    if work is not None:
+        if work.attempt <= journal.attempts:
+            return Step(status, delete=work)
+        if work.exit_code is None:
+            return Step(status)
+        return Step(status | {"deleted": list(work.report.get("deleted") or ())}, delete=work)
+    if journal.phase is Phase.FAILED or not expired or "deleted" in status or source.spec is None:
+        return Step(status | {"podDeleted": True})
+    about = (meta["name"], meta["uid"], meta["namespace"], spec, source.spec)
+    return Step(status, prune_pod(*about, journal.attempts + 1, image, expired))
 
 
 def refused_step(
@@ -166,9 +210,11 @@ def _status(
     spec: BackupSpec | InvalidSpec,
     report: Mapping[str, Any],
     now_s: float,
+    *,
+    is_marked: bool = False,
 ) -> dict[str, Any]:
     before = resource.get("status") or {}
-    kept = {name: before[name] for name in (*REPORT_FIELDS.values(), "location", "deleted") if name in before}
+    kept = {name: before[name] for name in KEPT_FIELDS if name in before}
     status = {
         **kept,
         **print_job_status(journal),
@@ -177,13 +223,15 @@ def _status(
     if not isinstance(spec, InvalidSpec):
         status["location"] = str(spec.store)
     status |= {field: report[name] for name, field in REPORT_FIELDS.items() if name in report}
-    if report.get("deleted"):
+    if report.get("deleted"):  # The backup Pods of older releases delete the expired backups themselves.
         status["deleted"] = report["deleted"]
+    if is_marked:
+        status["dataLost"] = True
     if journal.phase is Phase.COMPLETE:
         status["message"] = (
             f"Backed up {counted(status.get('keys', 0), 'key')} from "
             f"{counted(status.get('shards', 0), 'shard')}."
-        )
+        ) + (f" {AFTER_LOSS}" if status.get("dataLost") else "")
     status["conditions"] = render_backup_conditions(
         backup_conditions(journal, str(status["message"]), wants_verification(spec), status),
         before,

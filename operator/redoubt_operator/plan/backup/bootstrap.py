@@ -16,6 +16,7 @@ from redoubt_operator.model.names import restore_pod_name
 from redoubt_operator.model.observation import JobPod, Observation, Unknown
 from redoubt_operator.plan.backup.restore_report import restored_message
 from redoubt_operator.plan.backup.volume_adoption import NOT_EMPTY_HINT, TARGET_NOT_EMPTY, adopt_volumes
+from redoubt_operator.plan.core.completeness import data_gaps, is_bootstrapping
 from redoubt_operator.plan.core.conditions import FOLLOWING, RESTORING_S, slots_covered
 from redoubt_operator.plan.core.draft import WAITING_S, Blocker, Draft
 from redoubt_operator.plan.core.jobs import (
@@ -55,8 +56,7 @@ def with_bootstrap_access(spec: ClusterSpec, seen: Observation) -> ClusterSpec:
     """Return the spec with `default` enabled until the bootstrap completes. The Pod authenticates as
     `default`.
     """
-    journal = bootstrap_status(spec, seen)
-    if journal is None or journal.phase is Phase.COMPLETE:
+    if not is_bootstrapping(data_gaps(spec, seen.status)):
         return spec
     return replace(spec, auth=replace(spec.auth, default_user=DefaultUser.ENABLED))
 

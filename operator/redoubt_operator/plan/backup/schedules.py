@@ -1,4 +1,4 @@
-"""Plan the next step of a RedoubtBackupSchedule: create the due backup and apply retention.
+"""Plan the next step of a RedoubtBackupSchedule: create the due backup and delete obsolete resources.
 
 A backup is named after its scheduled time, so an operator restart cannot create the backup twice. Only the
 latest missed run is made up for. No backup starts while another backup is running.
@@ -16,9 +16,9 @@ from redoubt_operator.model.identity import copy_prefix
 from redoubt_operator.model.observation import Manifest
 from redoubt_operator.model.timestamps import rfc3339, seconds
 from redoubt_operator.plan.backup.backups import render_backup_conditions
+from redoubt_operator.plan.backup.retention import created_s
 from redoubt_operator.plan.core.jobs import Phase, read_job_status
 from redoubt_operator.plan.core.messages import abridged, sentences
-from redoubt_operator.resource import duration
 from redoubt_operator.resource.backup import BackupSpec, ScheduleSpec
 from redoubt_operator.resource.parsing import with_standard_names
 from redoubt_operator.resource.spec import InvalidSpec
@@ -104,34 +104,6 @@ def due_times(spec: ScheduleSpec, last_s: float, now_s: float) -> tuple[float, f
     return due_s, 0.0
 
 
-def expired_backups(
-    resource: Manifest, spec: ScheduleSpec, backups: Sequence[Manifest], now_s: float
-) -> tuple[str, ...]:
-    """Return the names of the backups beyond `keepLast`, counting the next backup, and beyond `keepFor`.
-
-    If the schedule was edited, its backups of another cluster or in another store are never deleted.
-    """
-    done = sorted(
-        (
-            one
-            for one in backups
-            if (one.get("status") or {}).get("phase") == Phase.COMPLETE and is_current(resource, one)
-        ),
-        key=_created_s,
-        reverse=True,
-    )
-    keep_s = duration.seconds_of(spec.keep_for) if spec.keep_for is not None else 0
-    old = [one for one in done[spec.keep_last - 1 :] if now_s - _created_s(one) > (keep_s or 0)]
-    return tuple(sorted(str(one["metadata"]["name"]) for one in old))
-
-
-def is_current(schedule: Manifest, backup: Manifest) -> bool:
-    """Return whether a backup is of the cluster and in the store that its schedule names now."""
-    wanted = with_standard_names(BackupSpec, schedule["spec"]["backup"])
-    found = with_standard_names(BackupSpec, backup["spec"])
-    return all(found.get(name) == wanted.get(name) for name in ("clusterName", "store"))
-
-
 def overdue_s(resource: Manifest, spec: ScheduleSpec, now_s: float) -> float:
     """Return for how long a backup has been due without one completing, or 0."""
     if spec.suspend:
@@ -145,7 +117,7 @@ def overdue_s(resource: Manifest, spec: ScheduleSpec, now_s: float) -> float:
 def obsolete_resources(spec: ScheduleSpec, backups: Sequence[Manifest], now_s: float) -> tuple[Manifest, ...]:
     """Return the RedoubtBackups whose data was deleted, and the failed backups beyond `keepLast`."""
     deleted = {name for one in backups for name in (one.get("status") or {}).get("deleted") or ()}
-    by_age = sorted(backups, key=_created_s, reverse=True)
+    by_age = sorted(backups, key=created_s, reverse=True)
     failed = [one for one in by_age if (one.get("status") or {}).get("phase") == Phase.FAILED]
     return tuple(
         one for one in by_age if one["metadata"]["name"] in deleted or one in failed[spec.keep_last :]
@@ -173,7 +145,7 @@ def _schedule_condition(spec: ScheduleSpec, backups: Sequence[Manifest], next_s:
     if spec.suspend:
         return Condition("", "True", "Suspended", "No backup starts while spec.suspend is true.")
     over = [one for one in backups if read_job_status(one.get("status") or {}).is_over]
-    newest = max(over, key=_created_s, default=None)
+    newest = max(over, key=created_s, default=None)
     if newest is not None and newest["status"]["phase"] == Phase.FAILED:
         message = sentences(
             f"Backup {newest['metadata']['name']} failed: {newest['status']['message']}",
@@ -189,10 +161,6 @@ def _cluster_not_found(spec: ScheduleSpec) -> Condition:
         "or correct spec.backup.clusterName."
     )
     return Condition("", "False", CLUSTER_NOT_FOUND, message)
-
-
-def _created_s(backup: Manifest) -> float:
-    return seconds(backup["metadata"]["creationTimestamp"]) or 0.0
 
 
 def _status(

@@ -14,14 +14,9 @@ from typing import Final
 
 from redoubt_operator.model.actions import PatchClaim
 from redoubt_operator.model.blockers import BlockerReason
-from redoubt_operator.model.conditions import DataLost
 from redoubt_operator.model.names import ANNOTATION_BOOTSTRAP, NOT_BOOTSTRAPPED
-from redoubt_operator.plan.core.conditions import (
-    ADOPTED,
-    ANNOTATION_ACKNOWLEDGE_LOSS,
-    previous_condition,
-    slots_covered,
-)
+from redoubt_operator.plan.core.completeness import data_gaps, has_loss
+from redoubt_operator.plan.core.conditions import ADOPTED, ANNOTATION_ACKNOWLEDGE_LOSS, slots_covered
 from redoubt_operator.plan.core.draft import WAITING_S, Blocker, Draft
 from redoubt_operator.plan.core.jobs import JobStatus, Phase
 from redoubt_operator.plan.core.view import ClusterView, Shard
@@ -86,7 +81,7 @@ def adopt_volumes(
         )
         hint = f"To keep the data as it is, delete the key {own_key}. {START_OVER}"
         return _block(journal, BlockerReason.BOOTSTRAP_MARKER_FOUND, evidence, hint, draft)
-    if draft.losses or previous_condition(view.seen, DataLost.name).get("status") == "True":
+    if draft.losses or has_loss(data_gaps(spec, view.seen.status)):
         if not keys:
             return None  # Nothing is left that a bootstrap could overwrite.
         evidence = "The retained volumes hold only part of the data. Condition DataLost names the shards."

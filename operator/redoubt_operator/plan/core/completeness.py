@@ -5,7 +5,7 @@ promotions and cutovers. The answer comes from the status, so it outlives the op
 planner passes the previous status, and all other callers pass the status of the RedoubtCluster.
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any
@@ -44,6 +44,16 @@ def data_gaps(spec: ClusterSpec, status: Mapping[str, Any], slots: int | None = 
     held = min(int(status.get("slots", 0)), copied) if slots is None else slots
     gaps = (_bootstrap_gap(spec, status), _slots_gap(held), _loss_gap(status))
     return tuple(one for one in gaps if one is not None)
+
+
+def is_bootstrapping(gaps: Iterable[Gap]) -> bool:
+    """Return whether the restore or migration in `spec.bootstrap` is unfinished or has failed."""
+    return any(one.reason in (GapReason.BOOTSTRAP_UNFINISHED, GapReason.BOOTSTRAP_FAILED) for one in gaps)
+
+
+def has_loss(gaps: Iterable[Gap]) -> bool:
+    """Return whether the cluster has lost data, and nobody has acknowledged the loss."""
+    return any(one.reason is GapReason.DATA_LOST for one in gaps)
 
 
 def _bootstrap_gap(spec: ClusterSpec, status: Mapping[str, Any]) -> Gap | None:

@@ -81,17 +81,15 @@ def backup_pod(
     source: str,
     attempt: int,
     image: str,
-    replaces: tuple[str, ...],
     cluster_uid: str = "",
 ) -> Manifest:
-    """Build a backup Pod. `source` is a member's address, and `replaces` names the backups to delete."""
+    """Build a backup Pod. `source` is a member's address."""
     builder = PodBuilder("create")
     builder.arguments += ["--name", backup, "--id", uid, "--from", f"{source}:{names.PORT_CLIENT}"]
     if spec.bandwidth is not None:
         builder.arguments += ["--bandwidth", str(bytes_of(spec.bandwidth))]
     if spec.verify is Verification.RESTORE:
         builder.arguments.append("--verify")
-    builder.arguments += [word for name in replaces for word in ("--replaces", name)]
     if cluster_uid:
         _expect_cluster(builder, cluster_uid)
     _use_store(builder, spec.store, spec.encryption_secret_name)
@@ -99,6 +97,26 @@ def backup_pod(
     owner = _owner(names.BACKUP_KIND, backup, uid)
     pod = _pod(names.backup_pod_name(backup), namespace, owner, builder, cluster, attempt, image)
     size_job_pod(pod, cluster, shards_loaded=int(spec.verify is Verification.RESTORE), value_bytes_max=0)
+    return pod
+
+
+def prune_pod(
+    backup: str,
+    uid: str,
+    namespace: str,
+    spec: BackupSpec,
+    cluster: ClusterSpec,
+    attempt: int,
+    image: str,
+    expired: Sequence[str],
+) -> Manifest:
+    """Build the Pod that deletes the expired backups from the store of a complete backup."""
+    builder = PodBuilder("prune")
+    builder.arguments += expired
+    _use_store(builder, spec.store, None)
+    owner = _owner(names.BACKUP_KIND, backup, uid)
+    pod = _pod(names.backup_pod_name(backup), namespace, owner, builder, cluster, attempt, image)
+    size_job_pod(pod, cluster, value_bytes_max=0)
     return pod
 
 

@@ -168,6 +168,13 @@ def _backup_status() -> Schema:
             "storedBytes": number("Size in the store in bytes."),
             "encrypted": {"type": "boolean", "description": "Whether the backup is encrypted."},
             "verifiedKeys": number("Number of keys loaded during verification."),
+            "dataLost": {
+                "type": "boolean",
+                "description": (
+                    "Whether the cluster had an unacknowledged data loss during the backup. Retention keeps "
+                    "the newest backup without this mark."
+                ),
+            },
             "podDeleted": {
                 "type": "boolean",
                 "description": ("Whether the operator has deleted the backup Pod, which is the final step."),

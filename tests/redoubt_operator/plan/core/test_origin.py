@@ -104,6 +104,6 @@ def test_a_copy_writes_and_prunes_only_backups_with_its_own_names():
         return next_step(backup, read_backup(backup), source, None, {}, (theirs, own), "image", NOW_S).create
 
     theirs, own = (due(4, uid)["metadata"]["name"] for uid in ("", "copy"))
-    arguments = pod(due(5, "copy"))["spec"]["containers"][0]["args"]
+    arguments = pod(due(5, "copy") | {"status": {"phase": "Complete"}})["spec"]["containers"][0]["args"]
     assert (own in arguments, theirs in arguments, len(own)) == (True, False, BACKUP_NAME_MAX)
     assert pod(due(5, "")) is None

@@ -26,7 +26,7 @@ def spec(**fields: Any) -> ClusterSpec:
 
 def backup(cluster: ClusterSpec, **fields: Any) -> Any:
     wanted = read_backup({"spec": {"clusterName": "demo", "store": VOLUME, **fields}})
-    return backup_pod("b", "uid", "shop", wanted, cluster, "10.0.0.1", 1, "operator", ())
+    return backup_pod("b", "uid", "shop", wanted, cluster, "10.0.0.1", 1, "operator")
 
 
 def archive(**fields: Any) -> Any:
