@@ -21,7 +21,7 @@ from redoubt.follow.checks import Evictions, check_target_slots
 from redoubt.follow.compare import NAMED_MAX, Comparison, Work
 from redoubt.follow.replicators import Replicator
 from redoubt.follow.target_shards import FollowTarget, unavailable
-from redoubt.follow.write_fence import WriteFence
+from redoubt.follow.write_fence import WriteFence, failed_over
 from redoubt.toolkit.connection import LinkError
 from redoubt.toolkit.nodes import ClusterError
 from redoubt.toolkit.transfer.connections import info_fields, transfer_error
@@ -120,7 +120,7 @@ class Cutover:
         if self._compares:
             yield from self._comparison.in_background()
             self._comparison.prepare_pause()
-        self._replicator.check()
+        self._replicator.check(has_writers=self._closes and self._compares)
         self._connect_fences()  # a master may have failed over meanwhile
         # Apply the writes that accumulated during these checks before the pause starts.
         if self._compares:
@@ -162,7 +162,7 @@ class Cutover:
         self._results["heldMs"] = round((time.monotonic() - began_s) * 1000)
         for fence in fences:
             fence.disconnect_clients()
-        if errors := [error for fence in fences for error in fence.seal_replicas()]:
+        if errors := [error for fence in fences for error in fence.seal_replicas(set())]:
             self._results["unclosedReplicas"] = {"count": len(errors), "firstError": errors[0]}
 
     def _finish(self, deadline_s: float) -> None:
@@ -220,8 +220,12 @@ class Cutover:
             raise TransferError(Reason.TOO_FAR_BEHIND, text)
 
     def _open(self) -> None:
-        for source_shard in self._replicator.source_shards:
-            source_shard.find()  # raises SlotsMove if the source was resharded during the pause
+        # `find` raises SlotsMove if the source was resharded during the pause.
+        masters = [source_shard.find().address for source_shard in self._replicator.source_shards]
+        for fence, master in zip(self._fences, masters, strict=False):
+            fence.check_role()
+            if fence.node.address != master:
+                raise failed_over(f"{master} has replaced {fence.node.address}")
         check_target_slots(self._target)
         self._evictions.check(self._target)
         self._target.commit(everywhere=True)  # a target that is out of memory refuses this

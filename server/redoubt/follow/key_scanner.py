@@ -3,10 +3,9 @@
 A key is copied after each of its notifications (`notifications.py`), so the target converges on the source's
 state. A large value is copied whole for each change, which is why the replication stream is preferred.
 
-Some changes send no notification. `INFO commandstats` reveals them:
-
-- FLUSHDB, FLUSHALL and SWAPDB start another full scan, which also deletes keys that the source lacks.
-- XREADGROUP, XACK and the claim commands cause all streams to be copied again.
+Some changes send no notification (`silent_writes.py`). FLUSHDB, FLUSHALL and SWAPDB start another full scan,
+which also deletes keys that the source lacks. Any other silent write queues a sweep, which copies all keys
+that the command may have changed. A sweep never restarts, so it ends even if the writes continue.
 
 A lost subscription also starts another full scan. A restart or a failover of the master ends the scanner,
 because the new process may lack the data (`ownership.py`). Every method raises TransferError.
@@ -16,33 +15,21 @@ from __future__ import annotations
 
 from collections import OrderedDict
 from collections.abc import Callable, Iterable, Iterator
-from typing import Final
 
+from redoubt.command_table.type_catalog import STREAM_INFO
 from redoubt.follow.calls import KeyRef
 from redoubt.follow.changes import Changes
 from redoubt.follow.notifications import Listener, ListenerLost
 from redoubt.follow.ownership import check_same_master
 from redoubt.follow.reader import KEYS_AT_ONCE, Reader
+from redoubt.follow.silent_writes import ANY_KEY, EMPTIED, SilentWrites
 from redoubt.follow.target_shards import FollowTarget, require_database
+from redoubt.follow.values import silent_type_of
 from redoubt.persist.rdb.payload import BadPayload, UntrustedPayload, restore
 from redoubt.toolkit.nodes import Node
 from redoubt.toolkit.transfer.errors import Reason, TransferError
 from redoubt.toolkit.transfer.follower_keys import CONTROL, is_own
 from redoubt.toolkit.transfer.source import SourceShard
-
-EMPTYING: Final = ("flushdb", "flushall", "swapdb")
-CHANGING_GROUPS: Final = (
-    "xreadgroup",
-    "xack",
-    "xclaim",
-    "xautoclaim",
-    "xackdel",
-    "xdelex",
-    "xnack",
-    "xcfgset",
-)
-STREAM_TYPES: Final = frozenset((15, 19, 21, 26, 27))
-"""The first byte of a stream's DUMP payload."""
 
 
 class KeyScanner:
@@ -60,8 +47,13 @@ class KeyScanner:
         self._changed: OrderedDict[KeyRef, int] = OrderedDict()
         """Keys to copy, oldest first, each with the sequence number of its first notification."""
         self._sequence = 0
-        self._streams: set[KeyRef] = set()
-        self._calls: dict[tuple[str, ...], list[str]] = {}
+        self._silent_writes = SilentWrites(self.reader)
+        self._silent_types: dict[KeyRef, bytes] = {}
+        """The type of each copied key that can change without a notification."""
+        self._unswept: set[bytes] = set()
+        """The scopes of the silent writes for which no sweep is queued yet."""
+        self._sweeps: list[tuple[bytes, int, Iterator[bool]]] = []
+        """The scope, the sequence number and the work of each queued sweep. Only the first has started."""
         self._scan: Iterator[bool] | None = self._full_scan()
 
     @property
@@ -77,8 +69,7 @@ class KeyScanner:
     def begin(self) -> None:
         """Subscribe, and check that the source's keys can be read, without writing to the target."""
         self._listener.begin()
-        self._were_called(EMPTYING)
-        self._were_called(CHANGING_GROUPS)
+        self._silent_writes.poll()
         for database in filter(self._target.includes_database, self.reader.databases() or [0]):
             sample = next(self.reader.scan(database), [])
             for key, dumped in self.reader.read(database, sample).keys.items():
@@ -90,12 +81,19 @@ class KeyScanner:
                     text += f": {error}" if str(error) else ""
                     raise TransferError(Reason.TARGET_REFUSES, text) from None
 
-    def check(self) -> None:
-        """Make sure that the source still sends the needed notifications."""
+    def check(self, has_writers: bool) -> None:
+        """Make sure that the source still sends the needed notifications, and reveals silent writes."""
         self._listener.check()
+        if has_writers and not self._silent_writes.has_statistics:
+            raise TransferError(
+                Reason.SOURCE_FORBIDS,
+                f"{self._listener.address} hides INFO commandstats, so writes without a "
+                "notification cannot be detected. Stop all clients that write to the source, "
+                "then run the cutover with --writers-stopped",
+            )
 
     def step(self) -> bool:
-        """Queue one batch of changed keys and one batch of a full scan. Return whether there was work."""
+        """Queue one batch of changed keys and one batch of a scan or sweep. Return whether there was work."""
         if self._listener.has_events():
             self._listen()
         batch: dict[int, list[bytes]] = {}
@@ -104,26 +102,32 @@ class KeyScanner:
             batch.setdefault(database, []).append(key)
         for database, keys in batch.items():
             self._copy(database, keys)
-        if self._scan is None:
+        if self._scan is not None:
+            if not next(self._scan, False):
+                self._scan = None
+            return True
+        if not self._sweeps:
             return bool(batch)
-        if not next(self._scan, False):
-            self._scan = None
+        if not next(self._sweeps[0][2], False):
+            del self._sweeps[0]
         return True
 
-    def poll(self, includes_streams: bool) -> int:
+    def poll(self, includes_sweeps: bool) -> int:
         """Collect all changes up to now. Return a sequence number for `has_reached`."""
         if self.source_shard.find().address != self._listener.address:
             self._subscribe_again()
         self._listen()
-        if self._were_called(EMPTYING):
+        self._unswept |= self._silent_writes.poll()
+        if EMPTIED in self._unswept:
             self._start_scan()
-        if includes_streams and self._were_called(CHANGING_GROUPS):
-            self.add(self._streams)
+        if includes_sweeps:
+            self._queue_sweeps()
         return self._sequence
 
     def has_reached(self, sequence: int) -> bool:
         """Return whether every change up to this sequence number was copied."""
-        return self._scan is None and next(iter(self._changed.values()), sequence + 1) > sequence
+        is_swept = all(queued > sequence for _, queued, _ in self._sweeps)
+        return self._scan is None and is_swept and next(iter(self._changed.values()), sequence + 1) > sequence
 
     def add(self, refs: Iterable[KeyRef]) -> None:
         """Copy these keys in one of the next steps."""
@@ -156,15 +160,36 @@ class KeyScanner:
         self._listener.begin()
 
     def _start_scan(self) -> None:
-        self._scan = self._full_scan()
+        self._scan, self._unswept, self._sweeps = self._full_scan(), set(), []
         self._changes.is_everything = True
 
-    def _were_called(self, names: tuple[str, ...]) -> bool:
-        """Return whether the statistics of these commands changed since the last call."""
-        statistics = self.reader.info("commandstats")
-        before = self._calls.get(names)
-        self._calls[names] = [statistics.get(f"cmdstat_{name}", "") for name in names]
-        return before != self._calls[names]
+    def _queue_sweeps(self) -> None:
+        self._sequence += 1
+        for scope in sorted(self._unswept.difference(scope for scope, _, _ in self._sweeps[1:])):
+            work = self._full_scan() if scope == ANY_KEY else self._sweep(scope)
+            self._sweeps.append((scope, self._sequence, work))
+        self._unswept = set()
+
+    def _sweep(self, type_name: bytes) -> Iterator[bool]:
+        """Copy the known keys of a type, which may be gone, and the keys that silent writes have created."""
+        known: dict[int, set[bytes]] = {}
+        for (database, key), found_type in self._silent_types.items():
+            if found_type == type_name:
+                known.setdefault(database, set()).add(key)
+        for database, names in known.items():
+            yield from self._copy_in_batches(database, sorted(names))
+        if type_name == STREAM_INFO.name:
+            return  # Every command that creates a stream sends a notification.
+        for database in filter(self._target.includes_database, self.reader.databases()):
+            for found in self.reader.scan(database, type_name):
+                copied = known.get(database, ())
+                yield from self._copy_in_batches(database, [key for key in found if key not in copied])
+                yield True
+
+    def _copy_in_batches(self, database: int, keys: list[bytes]) -> Iterator[bool]:
+        for first in range(0, len(keys), KEYS_AT_ONCE):
+            self._copy(database, keys[first : first + KEYS_AT_ONCE])
+            yield True
 
     def _full_scan(self) -> Iterator[bool]:
         check_same_master(self.reader, self._target)  # A connection to a proxy can outlive the master.
@@ -190,9 +215,9 @@ class KeyScanner:
         require_database(self._target, database)
         for key, dumped in self.reader.read(database, keys).keys.items():
             self._target.restore(database, key, dumped)
-            if dumped is not None and dumped.payload[0] in STREAM_TYPES:
-                self._streams.add((database, key))
+            if dumped is not None and (type_name := silent_type_of(dumped.payload)):
+                self._silent_types[database, key] = type_name
             else:
-                self._streams.discard((database, key))
+                self._silent_types.pop((database, key), None)
         self._changes.add((database, key) for key in keys)
         self._count(len(keys))

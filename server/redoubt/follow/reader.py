@@ -26,6 +26,8 @@ from redoubt.toolkit.transfer.errors import Reason, TransferError
 
 KEYS_AT_ONCE: Final = 200
 """Small enough that one batch does not delay the replication stream noticeably."""
+KEYS_FILTERED_AT_ONCE: Final = 2000
+"""A scan for one type skips most keys, and may run during the write pause."""
 READS_MAX: Final = 10
 """A batch with binary JSON is read twice, and once more whenever a key changes its type in between."""
 NOT_JSON: Final = ("WRONGTYPE", "Existing key has wrong Redis type")
@@ -63,11 +65,14 @@ class Reader:
         found = {name: COUNTS.match(text) for name, text in self.info("keyspace").items()}
         return {int(name[2:]): (int(one[1]), int(one[2])) for name, one in found.items() if one}
 
-    def scan(self, database: int) -> Iterator[list[bytes]]:
-        """List the keys of a database in batches. The reader may be used between two batches."""
+    def scan(self, database: int, type_name: bytes = b"") -> Iterator[list[bytes]]:
+        """List the keys of a database, or of one type, in batches. The reader may be used between batches."""
         cursor = b"0"
+        options = [b"COUNT", b"%d" % KEYS_AT_ONCE]
+        if type_name:
+            options = [b"COUNT", b"%d" % KEYS_FILTERED_AT_ONCE, b"TYPE", type_name]
         while self.select(database):
-            cursor, keys = self.execute_checked([[b"SCAN", cursor, b"COUNT", b"%d" % KEYS_AT_ONCE]])[0]
+            cursor, keys = self.execute_checked([[b"SCAN", cursor, *options]])[0]
             yield keys
             if cursor == b"0":
                 return

@@ -23,8 +23,8 @@ from redoubt.follow.target_shards import FollowTarget
 from redoubt.toolkit.transfer.errors import TransferError
 from redoubt.toolkit.transfer.source import SourceShard
 
-STREAMS_S: Final = 10.0
-"""How often `ScanReplicator` copies the streams again while their consumer groups are in use."""
+SWEEPS_S: Final = 10.0
+"""How often `ScanReplicator` sweeps for writes that send no notification, outside a cutover."""
 SIGHTINGS_MAX: Final = 10_000
 """Bounds memory. A target that lags by more status updates than this reports a large lag anyway."""
 
@@ -44,8 +44,8 @@ class Replicator(Protocol):
         """Update the progress keys, and do other periodic work."""
         ...
 
-    def check(self) -> None:
-        """Make sure that the source still reports every write."""
+    def check(self, has_writers: bool) -> None:
+        """Make sure that the source still reports every write, if clients may write."""
         ...
 
     def position(self) -> list[int]:
@@ -91,7 +91,7 @@ class StreamReplicator:
     def save_progress(self) -> None:
         self._applier.settle(everywhere=True)
 
-    def check(self) -> None:
+    def check(self, has_writers: bool) -> None:
         """The replication stream has every write."""
 
     def position(self) -> list[int]:
@@ -153,7 +153,7 @@ class ScanReplicator:
         ]
         self.indexes = IndexCopier(self._scanners[0].reader, target)
         self._libraries: Libraries = {}
-        self._streams_due_s = 0.0
+        self._sweeps_due_s = 0.0
 
     @property
     def is_scanning(self) -> bool:
@@ -176,18 +176,18 @@ class ScanReplicator:
         return any(found)
 
     def save_progress(self) -> None:
-        includes_streams = time.monotonic() >= self._streams_due_s
-        if includes_streams:
-            self._streams_due_s = time.monotonic() + STREAMS_S
-        self._poll(includes_streams)
+        includes_sweeps = time.monotonic() >= self._sweeps_due_s
+        if includes_sweeps:
+            self._sweeps_due_s = time.monotonic() + SWEEPS_S
+        self._poll(includes_sweeps)
         self._target.commit(everywhere=True)
 
-    def check(self) -> None:
+    def check(self, has_writers: bool) -> None:
         for one in self._scanners:
-            one.check()
+            one.check(has_writers)
 
     def position(self) -> list[int]:
-        position = self._poll(includes_streams=True)
+        position = self._poll(includes_sweeps=True)
         self._target.commit()
         return position
 
@@ -204,9 +204,9 @@ class ScanReplicator:
     def lag(self) -> dict[str, Any]:
         return {"behindBytes": None, "behindMs": None, "trouble": ""}
 
-    def _poll(self, includes_streams: bool) -> list[int]:
+    def _poll(self, includes_sweeps: bool) -> list[int]:
         libraries = libraries_of(one.reader for one in self._scanners)
         if libraries is not None and libraries != self._libraries:
             copy_libraries(libraries, self._target, deletable=self._libraries)
             self._libraries = libraries
-        return [one.poll(includes_streams) for one in self._scanners]
+        return [one.poll(includes_sweeps) for one in self._scanners]

@@ -13,7 +13,7 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import Final, NamedTuple
 
-from redoubt.command_table.type_catalog import JSON_INFO
+from redoubt.command_table.type_catalog import JSON_INFO, STREAM_INFO
 from redoubt.data.types.value import type_name
 from redoubt.persist.codec.constants import (
     MODULE_VERSION_MAX,
@@ -37,6 +37,8 @@ ESTIMATE_ERROR_MS: Final = 2_000
 MISSING: Final = "is missing on the target"
 EXTRA: Final = "exists only on the target"
 NOT_JSON: Final = -1
+STREAM_TYPES: Final = frozenset((15, 19, 21, 26, 27))
+"""The first byte of a stream's DUMP payload."""
 
 
 class Dumped(NamedTuple):
@@ -86,6 +88,14 @@ def _aspects(key: Dumped | None, now_ms: int) -> dict[str, object]:
     for name, part in parts.items():
         aspects["has a different value" if name == "value" else f"has different {name}"] = part
     return aspects
+
+
+def silent_type_of(payload: bytes) -> bytes:
+    """Return the name of a payload's type if some writes to that type send no notification, or nothing."""
+    if payload[0] in STREAM_TYPES:
+        return STREAM_INFO.name
+    module_id = _module_id(payload)
+    return module_name(module_id).encode() if module_id and _json_version(module_id) == NOT_JSON else b""
 
 
 def is_binary_json(module_id: int) -> bool:

@@ -3,7 +3,7 @@
 From Redis 6.2 on, CLIENT PAUSE WRITE delays writes without an error. Other servers refuse writes instead,
 because the fence configures them to require a million replicas. The same setting keeps the source closed
 after the cutover. Client connections are closed once, so that applications look up the new address.
-The master's replicas get the same setting, so that a failover does not reopen the source.
+Direct and chained replicas get the same setting, so that a failover does not reopen the source.
 """
 
 from __future__ import annotations
@@ -21,6 +21,7 @@ from redoubt.toolkit.transfer.connections import (
     transfer_error,
 )
 from redoubt.toolkit.transfer.errors import Reason, TransferError
+from redoubt.toolkit.transfer.source import upstream_of
 
 # The required number of replicas and their maximum lag. The second pair has the names before Redis 5.
 MIN_REPLICAS_DIRECTIVES: Final = (
@@ -48,7 +49,17 @@ class WriteFence:
 
     def check(self) -> None:
         """Raise TransferError unless the source can be fenced. The check changes nothing."""
+        self.check_role()
         self._execute(self._directives())
+
+    def check_role(self) -> None:
+        """Raise TransferError if the server is a replica, because its master would keep accepting writes."""
+        try:
+            upstream = upstream_of(self.node)
+        except ClusterError as error:
+            raise transfer_error(error, Reason.SOURCE_UNAVAILABLE) from None
+        if upstream:
+            raise failed_over(f"{self.node.address} is a replica of {upstream}")
 
     def close(self, pause_ms: int) -> None:
         """Stop writes for at most this long. Raises TransferError."""
@@ -76,30 +87,38 @@ class WriteFence:
             self.node.execute("CLIENT", "KILL", "TYPE", "normal", "SKIPME", "yes")
             self.node.execute("CLIENT", "UNPAUSE")
 
-    def seal_replicas(self) -> list[str]:
-        """Make the replicas refuse writes after a promotion. Return the errors. Never raises."""
+    def seal_replicas(self, visited: set[str]) -> list[str]:
+        """Make the replicas refuse writes after a promotion. Return the errors. Never raises.
+
+        `visited` collects the addresses of all levels, because an address can lead back to an earlier server.
+        """
         try:
             addresses = replica_addresses(info_fields(self.node, "replication"))
         except ClusterError as error:
             return [str(error)]
         errors = []
         for address in addresses:
+            if address in visited:
+                continue
+            visited.add(address)
             try:
                 replica = node_at(
                     self.node.client.options, address, Reason.SOURCE_UNAVAILABLE, REPLICA_TIMEOUT_S
                 )
                 with closing(replica.client):
-                    self._seal_replica(replica)
+                    errors += self._seal_replica(replica, visited)
             except (ClusterError, TransferError) as failure:
                 errors.append(str(failure))
         return errors
 
-    def _seal_replica(self, replica: Node) -> None:
+    def _seal_replica(self, replica: Node, visited: set[str]) -> list[str]:
         # Behind NAT or a tunnel, the address can belong to another server, even to the target.
         ours, theirs = (info_fields(one, "replication").get("master_replid") for one in (self.node, replica))
         if ours is None or ours != theirs:
             raise ClusterError(f"{replica.address} does not report the replication ID of {self.node.address}")
-        WriteFence(replica).seal()
+        fence = WriteFence(replica)
+        fence.seal()
+        return fence.seal_replicas(visited)
 
     def open(self) -> None:
         """Accept writes again. Never raises."""
@@ -133,3 +152,9 @@ class WriteFence:
             f"{self.node.address} cannot be closed for writes ({why.strip()}). Stop all clients that write "
             "to the source, then run the cutover with --writers-stopped",
         )
+
+
+def failed_over(evidence: str) -> TransferError:
+    """Return the error of a cutover whose fence is not on the current master."""
+    text = f"the source has failed over: {evidence}. Run the cutover again"
+    return TransferError(Reason.SOURCE_UNAVAILABLE, text)

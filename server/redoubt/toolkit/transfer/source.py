@@ -10,6 +10,7 @@ The module uses only commands that Redis 2.8 supports.
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import closing
 from dataclasses import dataclass
 from functools import partial
 from weakref import ref
@@ -127,10 +128,26 @@ class SourceTopology:
             # Members are replaced over time, so try the current members first.
             self.addresses = list(dict.fromkeys([*members, *self._named]))
             return found
-        fields = info_fields(node, "replication")
-        if fields.get("role") == "slave":
-            return {(): f"{fields['master_host']}:{fields['master_port']}"}
-        return {(): node.address}
+        return {(): self._top_of_chain(node)}
+
+    def _top_of_chain(self, node: Node) -> str:
+        """Return the address of the server that says it is a master. A replica's master can be a replica."""
+        chain = [node.address]
+        upstream = upstream_of(node)
+        while upstream:
+            if upstream in chain:  # During a failover, two servers can name each other.
+                raise ClusterError(f"{' and '.join(chain)} are replicas, and none of them leads to a master")
+            chain.append(upstream)
+            server = self._node(upstream, Reason.SOURCE_UNAVAILABLE)
+            with closing(server.client):
+                upstream = upstream_of(server)
+        return chain[-1]
+
+
+def upstream_of(node: Node) -> str:
+    """Return the address that a replica replicates from, or "" for a master. Raises ClusterError."""
+    fields = info_fields(node, "replication")
+    return f"{fields['master_host']}:{fields['master_port']}" if fields.get("role") == "slave" else ""
 
 
 def _cluster(node: Node) -> tuple[Layout, list[str]]:
