@@ -122,6 +122,21 @@ def test_a_large_value_is_restored_in_pieces(
 
 
 @pytest.mark.usefixtures("small_pieces")
+def test_a_large_stream_keeps_the_pending_ids_of_trimmed_entries(servers: list[ServerProcess]) -> None:
+    source, target = servers
+    for number in range(1, 60):
+        ask(source, "XADD", "large", f"{number}-1", "f", noise())
+    ask(source, "XGROUP", "CREATE", "large", "group", 0)
+    ask(source, "XREADGROUP", "GROUP", "group", "reader", "COUNT", 20, "STREAMS", "large", ">")
+    point = MemoryPoint([entry_of(source, [("XTRIM", "MAXLEN", 50), ("XDEL", "15-1")])])
+
+    assert restore_into(target, point).verified == 1
+
+    assert ask(target, "XPENDING", "large", "group")[0] == 20
+    assert ask(target, "XINFO", "GROUPS", "large") == ask(source, "XINFO", "GROUPS", "large")
+
+
+@pytest.mark.usefixtures("small_pieces")
 def test_a_large_value_that_does_not_fit_is_removed_again(servers: list[ServerProcess]) -> None:
     target = servers[1]
     with pytest.raises(TransferError, match=r"does not fit.*removed everything"):

@@ -106,7 +106,7 @@ class StreamType(ValueType):
 
     def rewrite_word_count(self, value: Structure) -> int:
         assert isinstance(value, Stream)
-        return WORDS_PER_ELEMENT * (value.length + _record_count(value))
+        return WORDS_PER_ELEMENT * (value.length + 2 * _record_count(value))
 
     def comparable_parts(self, value: Value, now_ms: int) -> dict[str, object]:
         """Leave out delivery times and counts, `entries-read`, consumers without entries, and producers."""
@@ -224,6 +224,8 @@ def _write_id(entry_id: int, out: list[bytes]) -> None:
 
 def _commands(key: bytes, view: StreamView) -> Iterator[Sequence[bytes | memoryview]]:
     value = view.outline
+    for name in sorted(value.groups):
+        yield from _group_commands(key, name, value.groups[name])
     for node_id, pack in view.packs():
         if len(pack) > COPIED_BYTES:
             reader = NodeReader(pack, node_id)
@@ -242,25 +244,43 @@ def _commands(key: bytes, view: StreamView) -> Iterator[Sequence[bytes | memoryv
     counters += [b"MAXDELETEDID", format_id(value.max_deleted_id)]
     yield [b"XSETID", key, format_id(value.last_id), *counters]
     for name in sorted(value.groups):
-        yield from _group_commands(key, name, value.groups[name])
+        group = value.groups[name]
+        position = [format_id(group.last_id), b"ENTRIESREAD", b"%d" % group.entries_read]
+        yield [b"XGROUP", b"SETID", key, name, *position]
     if value.producers is not None:
         yield from _producer_commands(key, value.producers)
 
 
 def _group_commands(key: bytes, name: bytes, group: Group) -> Iterator[list[bytes]]:
-    last_id = format_id(group.last_id)
-    yield [b"XGROUP", b"CREATE", key, name, last_id, b"ENTRIESREAD", b"%d" % group.entries_read]
+    """Create a group with its pending entries, while the stream is still empty.
+
+    XCLAIM and XNACK accept only an ID that is in the stream, but a pending entry outlives a trim or an XDEL.
+    Each pending ID therefore gets a placeholder entry, which is trimmed again.
+    """
+    yield [b"XGROUP", b"CREATE", key, name, b"0", b"MKSTREAM"]
     for consumer in group.sorted_consumers():
         yield [b"XGROUP", b"CREATECONSUMER", key, name, consumer.name]
         for ids, values in consumer.pending.chunks():
+            yield from _placeholders(key, ids)
             for entry_id, pending in zip(ids, values, strict=True):
                 claim = [b"XCLAIM", key, name, consumer.name, b"0", format_id(entry_id)]
                 delivery = [b"TIME", b"%d" % pending.delivered_ms, b"RETRYCOUNT", b"%d" % pending.deliveries]
                 yield [*claim, *delivery, b"JUSTID", b"FORCE"]
+            yield from _emptying(key)
     for keys, values in (group.released or IdMap()).chunks():
+        yield from _placeholders(key, [time_key & ID_MAX for time_key in keys])
         for time_key, pending in zip(keys, values, strict=True):
             release = [b"XNACK", key, name, b"FAIL", b"IDS", b"1", format_id(time_key & ID_MAX)]
             yield [*release, b"RETRYCOUNT", b"%d" % pending.deliveries, b"FORCE"]
+        yield from _emptying(key)
+
+
+def _placeholders(key: bytes, ids: Iterable[int]) -> list[list[bytes]]:
+    return [[b"XADD", key, format_id(entry_id), b"x", b"y"] for entry_id in sorted(ids)]
+
+
+def _emptying(key: bytes) -> list[list[bytes]]:
+    return [[b"XTRIM", key, b"MAXLEN", b"0"], [b"XSETID", key, b"0-0"]]
 
 
 def _producer_commands(key: bytes, producers: Producers) -> Iterator[list[bytes]]:
