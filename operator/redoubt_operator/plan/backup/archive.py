@@ -15,6 +15,7 @@ from redoubt_operator.model.condition_type import Condition
 from redoubt_operator.model.conditions import Archived, Ready
 from redoubt_operator.model.observation import JobPod, Observation, Unknown
 from redoubt_operator.model.timestamps import seconds
+from redoubt_operator.plan.backup.member_addresses import names_no_member
 from redoubt_operator.plan.backup.recovery_window import carry_over, reaches_further_back, with_ranges
 from redoubt_operator.plan.core.conditions import age_s, previous_condition, slots_covered
 from redoubt_operator.plan.core.draft import WAITING_S, Draft
@@ -37,6 +38,8 @@ from redoubt_operator.plan.core.view import ClusterView
 from redoubt_operator.plan.manifests.job_pods import archive_pod
 from redoubt_operator.resource.archive import Archive, source_identity
 from redoubt_operator.resource.spec import ClusterSpec, InvalidSpec
+from redoubt_operator.resource.tls import Phase as TlsPhase
+from redoubt_operator.resource.tls import TlsMode
 
 STATUS_INTERVAL_S: Final = 60.0
 """Interval between updates of the recoverable ranges. Each update is a status write."""
@@ -45,7 +48,7 @@ RUNNING_POLL_S: Final = 20.0
 BEHIND_S: Final = 120.0
 """Archive lag that one slow minute of the store cannot explain."""
 SOURCE_TIMEOUT_S: Final = 60.0
-"""After this long without a reachable member, the Pod is replaced to give it the current addresses."""
+"""After this long without a reachable member, the Pod is replaced even if it knows a current address."""
 
 RESTART_S: Final = 1.0
 """Delay before a Pod that was archiving is replaced, however many attempts preceded it."""
@@ -102,7 +105,7 @@ def _track_pod(spec: ClusterSpec, view: ClusterView, draft: Draft, before: JobSt
     owner = installation and f"{installation}.{int(meta.created_at_s)}"
 
     def pod(attempt: int) -> Mapping[str, Any]:
-        about = (meta.name, meta.uid, meta.namespace, spec, archive)
+        about = (meta.name, meta.uid, meta.namespace, _as_members_connect(spec), archive)
         return archive_pod(*about, members, attempt, meta.operator_image, owner)
 
     if work is not None and (why := _why_replace(work, pod(0), view, now_s)):
@@ -125,6 +128,14 @@ def _track_pod(spec: ClusterSpec, view: ClusterView, draft: Draft, before: JobSt
     elif pod_action is PodAction.DELETE and work is not None:
         _delete_pod(work, f"the Pod exited with reason {after.reason}", draft)
     _report(archive, after, work.progress if work is not None else {}, view, draft, now_s)
+
+
+def _as_members_connect(spec: ClusterSpec) -> ClusterSpec:
+    """Return the spec with the TLS mode that every member accepts now, which lags during a change of mode."""
+    if spec.tls.phase is None:
+        return spec
+    mode = TlsMode.REQUIRED if spec.tls.phase >= TlsPhase.DIALS else TlsMode.OFF
+    return replace(spec, tls=replace(spec.tls, mode=mode))
 
 
 def _was_healthy(before: JobStatus, view: ClusterView, now_s: float) -> bool:
@@ -152,6 +163,9 @@ def _why_replace(work: JobPod, wanted: Mapping[str, Any], view: ClusterView, now
         and work.revision != wanted["metadata"]["annotations"][names.ANNOTATION_REVISION]
     ):
         return "the spec or the operator version has changed"
+    sources = work.progress.get("sources") if work.progress.get("reason") == LOST_SOURCE else None
+    if isinstance(sources, list) and view.servers and names_no_member(sources, view):
+        return "the Pod knows no current member's address"
     is_lost = previous_condition(view.seen, Archived.name).get("reason") == LOST_SOURCE
     if is_lost and work.progress and age_s(view.seen, Archived.name, "False", now_s) > SOURCE_TIMEOUT_S:
         return "the Pod cannot reach any member"

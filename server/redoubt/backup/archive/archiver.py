@@ -103,6 +103,7 @@ class Archiver:
             "ranges": as_json(whole_seconds(ranges)[-STATUS_RANGES_MAX:]),
             "reason": "" if problem is None else str(problem.reason),
             "trouble": "" if problem is None else str(problem),
+            "sources": list(dict.fromkeys([*self._last_seen.members, *self._settings.addresses])),
             "warning": "; ".join(filter(None, self._warnings.values())),
         }
 

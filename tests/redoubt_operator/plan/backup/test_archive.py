@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from itertools import permutations
 from typing import Any
 
 import pytest
@@ -11,6 +12,8 @@ from redoubt_operator.model.actions import CreatePod, DeletePod, RecordEvent
 from redoubt_operator.model.timestamps import rfc3339
 from redoubt_operator.plan.backup.archive import archive_lag
 from redoubt_operator.resource.spec import InvalidSpec, read_spec
+from redoubt_operator.resource.tls import Phase
+from tests.redoubt_operator.views import phases
 from tests.redoubt_operator.world import World
 
 SMALL: dict[str, Any] = {"shards": 2, "replicasPerShard": 1, "storage": {"size": "1Gi"}}
@@ -149,6 +152,30 @@ def test_the_archiver_is_recreated_after_a_minute_without_its_source() -> None:
     go(world, reason="SourceUnavailable", trouble="10.0.0.1:6379: no answer")
     rounds(world, 2)
     assert world.archive is not None and world.archive is not first
+
+
+@pytest.mark.parametrize("knows_a_member", [True, False])
+def test_an_archiver_with_only_old_addresses_is_recreated_at_once(knows_a_member: bool) -> None:
+    world = archived()
+    ip = world.observe().pods[0].ip if knows_a_member else "192.0.2.1"
+    go(world, sources=[f"{ip}:6379"])
+    assert world.archive is not None
+    go(world, reason="SourceUnavailable", trouble="no answer", sources=[f"{ip}:6379"])
+    assert (world.archive is not None) == knows_a_member
+
+
+@pytest.mark.parametrize("replicas", [0, 1])
+@pytest.mark.parametrize("modes", list(permutations(["Off", "Allowed", "Required"], 2)), ids="-".join)
+def test_every_member_accepts_the_archiver_while_the_tls_mode_changes(
+    modes: tuple[str, str], replicas: int
+) -> None:
+    world = archived(shards=1, replicasPerShard=replicas, tls={"mode": modes[0]})
+    world.edit(tls={"mode": modes[1]})
+    for _ in range(60):
+        rounds(world, 1)
+        refusing = Phase.PLAIN if "--cacert" in words(world) else Phase.REQUIRES
+        assert world.archive is None or refusing not in phases(world)
+    assert world.archive is not None and ("--cacert" in words(world)) == (modes[1] != "Off")
 
 
 def test_a_lagging_archive_is_reported() -> None:
