@@ -2704,6 +2704,9 @@ spec:
                   retryAt:
                     type: string
                     description: Time of the next attempt.
+                  hasWritten:
+                    type: boolean
+                    description: Whether the migration has written its marker key to the cluster.
               archive:
                 type: object
                 description: State of the archive Pod.
@@ -6170,6 +6173,9 @@ spec:
                   retryAt:
                     type: string
                     description: Time of the next attempt.
+                  hasWritten:
+                    type: boolean
+                    description: Whether the migration has written its marker key to the cluster.
               archive:
                 type: object
                 description: State of the archive Pod.

@@ -51,7 +51,11 @@ def state_of(client: Client, key: str) -> list[Any]:
 @example(["XTRIM s MINID 3", "XNACK s g FAIL IDS 1 2", "XNACK s g FAIL IDS 1 1"])
 def test_the_rewritten_stream_equals_the_original(steps: list[str]) -> None:
     client = Harness().connect()
-    start = [*(f"XADD s {number} f v" for number in range(1, 7)), "XGROUP CREATE s g 0", "XGROUP CREATE s h 0"]
+    start = [
+        *(f"XADD s {number} f v" for number in range(1, 7)),
+        "XGROUP CREATE s g 0",
+        "XGROUP CREATE s h 0",
+    ]
     for line in (*start, "XREADGROUP GROUP g a COUNT 4 STREAMS s >", *steps):
         client.ask(*line.split())
     value = restore(client.ask("DUMP", "s"))

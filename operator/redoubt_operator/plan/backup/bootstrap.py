@@ -3,7 +3,7 @@
 A job Pod (core/jobs.py) starts when every slot is served. Until the job completes, the cluster is not Ready
 and the `default` user stays enabled, whatever the spec says. `status.restore` tracks the job. A completed job
 never runs again, because it would overwrite newer writes. A recreated resource has no status, so
-volume_adoption.py decides from the volumes.
+volume_adoption.py decides from the volumes. If only the Pod is gone, lost_result.py decides.
 """
 
 from collections.abc import Mapping
@@ -14,6 +14,13 @@ from redoubt_operator.model.actions import CreatePod, DeletePod
 from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.names import restore_pod_name
 from redoubt_operator.model.observation import JobPod, Observation, Unknown
+from redoubt_operator.plan.backup.lost_result import (
+    KEEP_HINT,
+    may_have_finished,
+    recovered_result,
+    with_migration_evidence,
+)
+from redoubt_operator.plan.backup.member_addresses import names_no_member
 from redoubt_operator.plan.backup.restore_report import restored_message
 from redoubt_operator.plan.backup.volume_adoption import NOT_EMPTY_HINT, TARGET_NOT_EMPTY, adopt_volumes
 from redoubt_operator.plan.core.completeness import data_gaps, is_bootstrapping
@@ -73,15 +80,9 @@ def reconcile_bootstrap(spec: ClusterSpec, view: ClusterView, draft: Draft, now_
         message = f"Pod {work.name} already exists and does not belong to this cluster. Delete that Pod."
         draft.restore = replace(before, phase=Phase.PENDING, reason="NameTaken", message=message)
         return
-    if work is None and not before.attempts and not before.is_over and is_standby(spec, view):
-        message = "spec.bootstrap was skipped, because a standby site gets its data from the primary site."
-        draft.restore = replace(before, phase=Phase.COMPLETE, reason="Standby", message=message)
+    if work is None and (settled := _without_pod(spec, view, draft, before, now_s)) is not None:
+        draft.restore = settled
         return
-    if work is None and not before.attempts and not before.is_over:
-        adopted = adopt_volumes(spec, view, draft, before, now_s)
-        if adopted is not None:
-            draft.restore = adopted
-            return
     masters = [shard.master for shard in view.shards if shard.master is not None]
     covered = slots_covered(view)
     blocked = "" if covered.status == "True" and masters else covered.message
@@ -96,6 +97,8 @@ def reconcile_bootstrap(spec: ClusterSpec, view: ClusterView, draft: Draft, now_
     )
     if follows and work is not None and work.progress:
         after = with_migration_progress(after, work.progress, seen.meta.name)
+    if follows and not after.is_over:
+        after = with_migration_evidence(spec, view, draft, after)
     if spec.bootstrap.backup and work is not None and after.phase is Phase.COMPLETE and not before.is_over:
         after = replace(after, message=restored_message(spec.bootstrap.backup, work.report))
     draft.restore = after
@@ -121,9 +124,22 @@ def reconcile_bootstrap(spec: ClusterSpec, view: ClusterView, draft: Draft, now_
     if after.phase is Phase.FAILED:
         hint = "Fix the reported error, then delete the cluster and create it again."
         hint = NOT_EMPTY_HINT if after.reason == TARGET_NOT_EMPTY else hint
+        hint = KEEP_HINT if may_have_finished(after, view) else hint
         draft.block(Blocker(BlockerReason.RESTORE_FAILED, f"{after.reason}: {after.message}", hint))
     elif not after.is_over:
         draft.requeue(RESTORING_S)
+
+
+def _without_pod(
+    spec: ClusterSpec, view: ClusterView, draft: Draft, journal: JobStatus, now_s: float
+) -> JobStatus | None:
+    """Return the job status if the cluster's state decides the bootstrap, so that no Pod must run."""
+    if journal.attempts or journal.is_over:
+        return recovered_result(spec, view, draft, journal, now_s)
+    if is_standby(spec, view):
+        message = "spec.bootstrap was skipped, because a standby site gets its data from the primary site."
+        return replace(journal, phase=Phase.COMPLETE, reason="Standby", message=message)
+    return adopt_volumes(spec, view, draft, journal, now_s)
 
 
 def _has_lost_members(work: JobPod, view: ClusterView) -> bool:
@@ -131,8 +147,7 @@ def _has_lost_members(work: JobPod, view: ClusterView) -> bool:
     progress = work.progress
     if progress.get("reason") != "TargetUnavailable" or progress.get("failures", 0) < LOST_TARGET_FAILURES:
         return False
-    known = {str(one).rpartition(":")[0].strip("[]") for one in progress.get("targets", ())}
-    return known.isdisjoint(one.pod.ip for one in view.servers)
+    return names_no_member(progress.get("targets", ()), view)
 
 
 def with_migration_progress(journal: JobStatus, progress: Mapping[str, Any], name: str) -> JobStatus:

@@ -1,0 +1,87 @@
+"""The bootstrap Pod disappears while the operator is down, before or after the Pod has finished."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Any
+
+import pytest
+
+from redoubt_operator.model.timestamps import rfc3339
+from redoubt_operator.plan.backup.volume_adoption import FOLLOW_KEY
+from redoubt_operator.plan.core.conditions import ANNOTATION_ACKNOWLEDGE_LOSS
+from tests.redoubt_operator.plan.backup.test_volume_adoption import (
+    BACKUP,
+    SERVER,
+    begun,
+    end_bootstrap,
+    restored,
+)
+from tests.redoubt_operator.views import rounds
+from tests.redoubt_operator.world import World
+
+
+def acknowledge(world: World, at_s: float) -> None:
+    world.annotate(**{"acknowledge-data-loss": rfc3339(at_s)})
+
+
+def mark(world: World, marker: str) -> None:
+    for host in world.shard(0):
+        assert host.server is not None
+        host.server.bootstrap_marker = marker
+
+
+@pytest.mark.parametrize("step", ["Copying", "Following"])
+@pytest.mark.parametrize(
+    ("marker", "is_complete"),
+    [("none", True), (FOLLOW_KEY, False), ("", False)],
+    ids=["cutover", "none", "old"],
+)
+def test_only_a_cutover_completes_a_migration_without_its_pod(
+    step: str, marker: str, is_complete: bool
+) -> None:
+    world = begun(SERVER)
+    assert world.restore is not None
+    mark(world, FOLLOW_KEY)
+    world.restore = replace(world.restore, progress={"step": step})
+    rounds(world, 2)
+
+    mark(world, marker)
+    world.restore = None
+    rounds(world, 30)
+
+    assert (restored(world) == ("True", "Complete"), world.restore is None) == (is_complete, is_complete)
+    assert world.condition("Ready") == str(is_complete)
+
+
+def test_a_migration_that_lost_the_shard_with_its_marker_is_not_complete() -> None:
+    world = begun(SERVER)
+    mark(world, FOLLOW_KEY)
+    rounds(world, 2)
+    world.restore = None
+    for name in [name for name in world.hosts if name.startswith("demo-0-")]:
+        world.delete(name, is_forced=True)
+    world.volumes = {name: one for name, one in world.volumes.items() if "demo-0-" not in name}
+    for is_lost in ("True", "False"):
+        for _ in range(30):
+            world.now_s += 5
+            rounds(world, 1)
+            world.restore = None
+        assert (world.condition("DataLost"), world.condition("DataRestored")) == (is_lost, "False")
+        acknowledge(world, world.now_s)
+
+
+@pytest.mark.parametrize("bootstrap", [BACKUP, SERVER], ids=["backup", "replicaOf"])
+def test_data_without_evidence_is_kept_on_request_and_never_by_itself(bootstrap: dict[str, Any]) -> None:
+    world = begun(bootstrap)
+    acknowledge(world, world.now_s - 60)
+    world.restore = None
+    rounds(world, 2)
+    end_bootstrap(world, 1, reason="TargetNotEmpty", message="has 100 keys")
+    [blocker] = world.status["blockers"]
+    assert "do not delete the cluster" in blocker["hint"] and ANNOTATION_ACKNOWLEDGE_LOSS in blocker["hint"]
+
+    acknowledge(world, world.now_s)
+    rounds(world, 30)
+
+    assert (restored(world), world.condition("Ready")) == (("True", "VolumesAdopted"), "True")
