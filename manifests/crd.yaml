@@ -2681,54 +2681,54 @@ spec:
                       description: Time of the next attempt.
               restore:
                 type: object
-                description: Progress of the restore or migration in `spec.bootstrap`.
+                description: Progress of `spec.bootstrap`.
                 properties:
                   phase:
                     type: string
-                    description: 'Phase: Pending, Running, Complete or Failed.'
+                    description: Pending, Running, Complete or Failed.
                   attempts:
                     type: integer
                     description: Number of attempts.
                   reason:
                     type: string
-                    description: Machine-readable reason for the current phase.
+                    description: Reason for the phase.
                   message:
                     type: string
-                    description: Human-readable summary of the current state.
+                    description: Summary of the state.
                   startedAt:
                     type: string
-                    description: Start time of the first attempt.
+                    description: Start of the first attempt.
                   finishedAt:
                     type: string
-                    description: Time of completion or final failure.
+                    description: Time of completion or failure.
                   retryAt:
                     type: string
                     description: Time of the next attempt.
                   hasWritten:
                     type: boolean
-                    description: Whether the migration has written its marker key to the cluster.
+                    description: Whether the migration wrote its marker key.
               archive:
                 type: object
                 description: State of the archive Pod.
                 properties:
                   phase:
                     type: string
-                    description: 'Phase: Pending, Running, Complete or Failed.'
+                    description: Pending, Running, Complete or Failed.
                   attempts:
                     type: integer
                     description: Number of attempts.
                   reason:
                     type: string
-                    description: Machine-readable reason for the current phase.
+                    description: Reason for the phase.
                   message:
                     type: string
-                    description: Human-readable summary of the current state.
+                    description: Summary of the state.
                   startedAt:
                     type: string
-                    description: Start time of the first attempt.
+                    description: Start of the first attempt.
                   finishedAt:
                     type: string
-                    description: Time of completion or final failure.
+                    description: Time of completion or failure.
                   retryAt:
                     type: string
                     description: Time of the next attempt.
@@ -6150,54 +6150,54 @@ spec:
                       description: Time of the next attempt.
               restore:
                 type: object
-                description: Progress of the restore or migration in `spec.bootstrap`.
+                description: Progress of `spec.bootstrap`.
                 properties:
                   phase:
                     type: string
-                    description: 'Phase: Pending, Running, Complete or Failed.'
+                    description: Pending, Running, Complete or Failed.
                   attempts:
                     type: integer
                     description: Number of attempts.
                   reason:
                     type: string
-                    description: Machine-readable reason for the current phase.
+                    description: Reason for the phase.
                   message:
                     type: string
-                    description: Human-readable summary of the current state.
+                    description: Summary of the state.
                   startedAt:
                     type: string
-                    description: Start time of the first attempt.
+                    description: Start of the first attempt.
                   finishedAt:
                     type: string
-                    description: Time of completion or final failure.
+                    description: Time of completion or failure.
                   retryAt:
                     type: string
                     description: Time of the next attempt.
                   hasWritten:
                     type: boolean
-                    description: Whether the migration has written its marker key to the cluster.
+                    description: Whether the migration wrote its marker key.
               archive:
                 type: object
                 description: State of the archive Pod.
                 properties:
                   phase:
                     type: string
-                    description: 'Phase: Pending, Running, Complete or Failed.'
+                    description: Pending, Running, Complete or Failed.
                   attempts:
                     type: integer
                     description: Number of attempts.
                   reason:
                     type: string
-                    description: Machine-readable reason for the current phase.
+                    description: Reason for the phase.
                   message:
                     type: string
-                    description: Human-readable summary of the current state.
+                    description: Summary of the state.
                   startedAt:
                     type: string
-                    description: Start time of the first attempt.
+                    description: Start of the first attempt.
                   finishedAt:
                     type: string
-                    description: Time of completion or final failure.
+                    description: Time of completion or failure.
                   retryAt:
                     type: string
                     description: Time of the next attempt.

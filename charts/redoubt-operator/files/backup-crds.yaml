@@ -343,22 +343,22 @@ spec:
                   before the first reconcile.
               phase:
                 type: string
-                description: 'Phase: Pending, Running, Complete or Failed.'
+                description: Pending, Running, Complete or Failed.
               attempts:
                 type: integer
                 description: Number of attempts.
               reason:
                 type: string
-                description: Machine-readable reason for the current phase.
+                description: Reason for the phase.
               message:
                 type: string
-                description: Human-readable summary of the current state.
+                description: Summary of the state.
               startedAt:
                 type: string
-                description: Start time of the first attempt.
+                description: Start of the first attempt.
               finishedAt:
                 type: string
-                description: Time of completion or final failure.
+                description: Time of completion or failure.
               retryAt:
                 type: string
                 description: Time of the next attempt.

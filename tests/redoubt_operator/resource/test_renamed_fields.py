@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from redoubt_operator.plan.backup.schedules import is_current
+from redoubt_operator.plan.backup.retention import is_current
 from redoubt_operator.plan.manifests.pods import revision
 from redoubt_operator.resource.codegen.crd import spec_schema
 from redoubt_operator.resource.spec import ClusterSpec, InvalidSpec, read_spec

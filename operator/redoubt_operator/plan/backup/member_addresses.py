@@ -1,4 +1,7 @@
-"""Detect a job Pod that has lost its cluster, because every member has a new address."""
+"""Detect a job Pod that has lost its cluster, because every member has a new address.
+
+bootstrap.py and archive.py then replace the Pod, which passes the current addresses.
+"""
 
 from collections.abc import Iterable
 

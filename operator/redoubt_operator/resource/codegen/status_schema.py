@@ -258,20 +258,20 @@ def journal_schema(description: str) -> Schema:
         "type": "object",
         "description": description,
         "properties": {
-            "phase": text("Phase: Pending, Running, Complete or Failed."),
+            "phase": text("Pending, Running, Complete or Failed."),
             "attempts": number("Number of attempts."),
-            "reason": text("Machine-readable reason for the current phase."),
-            "message": text("Human-readable summary of the current state."),
-            "startedAt": text("Start time of the first attempt."),
-            "finishedAt": text("Time of completion or final failure."),
+            "reason": text("Reason for the phase."),
+            "message": text("Summary of the state."),
+            "startedAt": text("Start of the first attempt."),
+            "finishedAt": text("Time of completion or failure."),
             "retryAt": text("Time of the next attempt."),
         },
     }
 
 
 def _restore_schema() -> Schema:
-    schema = journal_schema("Progress of the restore or migration in `spec.bootstrap`.")
-    about = "Whether the migration has written its marker key to the cluster."
+    schema = journal_schema("Progress of `spec.bootstrap`.")
+    about = "Whether the migration wrote its marker key."
     schema["properties"]["hasWritten"] = {"type": "boolean", "description": about}
     return schema
 
