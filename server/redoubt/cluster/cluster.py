@@ -174,7 +174,7 @@ class Cluster(ClusterRouter):
         self.state.config.on_change("stable-addresses", self.redirect_port.addresses_changed)
         self.usage.start()
         self.role.boot(now_ms)
-        self.migrations.boot(now_ms)
+        self.migrations.resume_grants(now_ms)
         if self.role.is_assigned and self.gate.needs_quorum():
             self.gate.close(now_ms)
         if self.role.may_listen():

@@ -3,7 +3,8 @@
 Deleting a million keys at once would stall the server for seconds. Each tick deletes a few hundred keys and
 replicates the DELs. Clients cannot reach the remaining keys, because routing redirects to the new owner.
 
-A slot that this node owns again before its turn is left alone.
+A slot that this node owns again before its turn is left alone. The schedule is not stored: every new master
+derives it again from its keys and the topology.
 """
 
 from __future__ import annotations
@@ -50,14 +51,14 @@ class SlotSweeper:
         self.mask &= ~mask
 
     def add_foreign(self) -> None:
-        """Schedule all slots of other masters that have keys here, which the previous master left unswept."""
+        """Schedule the slots of other shards that have keys here, apart from slots that are IMPORTING."""
         if not self.state.config.is_cluster_mode:
             return
-        foreign = 0
+        foreign, myself = 0, self.topology.myself
         for node in self.topology.nodes.values():
-            if node is not self.topology.myself:
+            if node is not myself and node.shard_id != myself.shard_id:
                 foreign |= node.slots
-        self._add_occupied(foreign)
+        self._add_occupied(foreign & ~mask_of(self.topology.importing))
 
     def tick(self) -> None:
         """Delete one slice of keys."""

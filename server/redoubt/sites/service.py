@@ -287,7 +287,7 @@ class Sites(SitesHook):
             raise CommandError(b"TRYAGAIN This master cannot change its data now")
         self.upstream.stop()
         if site.is_master:
-            site.cluster.migrations.abort_inherited_imports(self.state.now_ms)
+            site.cluster.migrations.end_inherited_imports(self.state.now_ms)
             site.stream.put_site_field(UPSTREAM_FIELD, b"")
             site.stream.put_site_field(SITE_FIELD, b"")
         self.downstream.disconnect()

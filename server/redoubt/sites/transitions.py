@@ -165,7 +165,7 @@ class Transitions:
         if not site.may_append():
             return
         migrations.abort_for_switchover(now_ms)
-        migrations.abort_inherited_imports(now_ms)
+        migrations.end_inherited_imports(now_ms)
         self.record_slots()
         record = site.record
         assert record is not None
@@ -265,7 +265,7 @@ class Transitions:
         if not term.previous:  # An archive must not vouch for the time in which the old primary was unheard.
             site.stream.timestamps.note_write(now_ms)
         if record is not None:
-            site.cluster.migrations.abort_inherited_imports(now_ms)
+            site.cluster.migrations.end_inherited_imports(now_ms)
         myself, inherited_ms = site.topology.myself, 0
         # The link says nothing about the writes to slots that this shard owns but has never received.
         if record is not None and record.term.primary != site.name and not myself.slots & ~record.slots:

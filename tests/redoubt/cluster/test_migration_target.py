@@ -119,11 +119,12 @@ def test_the_switch_shows_snapshot_and_changes_together() -> None:
 
 
 def test_slots_that_return_wait_until_their_old_keys_are_swept() -> None:
-    stage, source, client = importing()
+    stage = stage_of()
+    source, client = Source(stage), stage.connect()
     *old, new = keys_in(FIRST, LAST, 2 * KEYS_PER_TICK)
     for key in old:
         stage.node.state.keyspaces[0].store(key, b"old")
-    stage.cluster.migrations.sweeper.add_foreign()
+    assert source.establish(FIRST, LAST) == [OK]
     assert source.keys([(new, b"new", 0)]) == [[b"CLUSTER", b"SYNCSLOTS", b"ACK", b"0"]]
     source.say("SNAPSHOT-EOF")
     assert source.say("PAUSED", 1) == []

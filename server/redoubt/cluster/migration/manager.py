@@ -37,6 +37,7 @@ from redoubt.cluster.model.nodes import ClusterNode, new_id
 from redoubt.cluster.model.slot_grants import SlotGrant, parse_grants, render_grants
 from redoubt.cluster.routing import HELD_REFUSED
 from redoubt.cluster.slots import slots_of
+from redoubt.command_table.gates import GATE_LOADING
 from redoubt.state.scheduler import Backlog
 from redoubt.state.server import Session
 
@@ -66,11 +67,11 @@ class Migrations(Coordinator):
         self._repeats_grants = False
         # When each taking was announced. Takings loaded from nodes.conf have no entry yet.
         self._taken_ms: dict[str, int] = {}
-        # The offset of this node's promotion until the inherited takings are claimed, or -1.
-        self._promoted_offset = -1
-        # This synchronous master has restarted, and inherits its own migrations once it has proven a term.
-        self._awaits_term = False
-        self._claim_epoch = 0  # the epoch that such a master has reserved for its takings
+        self._is_prepared = False  # whether `_prepare_master` has run for the current role
+        # The offset of that preparation until the inherited takings are claimed, or -1.
+        self._prepared_offset = -1
+        self._has_restarted = True  # until the first change of role
+        self._claim_epoch = 0  # the epoch that a restarted master has reserved for its takings
         # Metrics.
         self.keys_received = 0
         self.bytes_received = 0
@@ -78,10 +79,9 @@ class Migrations(Coordinator):
         self.failed = 0
         self.pause_last_ms = 0
 
-    def boot(self, now_ms: int) -> None:
-        """Resume the open grants from nodes.conf."""
+    def resume_grants(self, now_ms: int) -> None:
+        """As a master, resume the open grants from nodes.conf or from the previous master."""
         if self.topology.myself.is_master:
-            self._awaits_term = self.topology.synchronous.roster is not None
             for grant in self.topology.grants.values():
                 self._list_open_grant(grant, now_ms)
 
@@ -215,6 +215,7 @@ class Migrations(Coordinator):
             job.enter(job_state.FOLLOWING, now_ms)
         else:
             session.is_slot_import = True
+            self.sweeper.add(mask)  # Old keys of these slots must not return with the import.
         self.imports[name] = arriving
         return arriving
 
@@ -304,10 +305,7 @@ class Migrations(Coordinator):
 
     def tick(self, now_ms: int) -> None:
         """Advance the state of every migration."""
-        quorum = self.state.replication.quorum
-        if self._awaits_term and quorum is not None and quorum.term():
-            self._resume_after_restart(now_ms)
-        if self._promoted_offset >= 0 and self._claim_if_committed():
+        if self._take_over(now_ms):
             self.context.gossip.announce(now_ms)
         self._begin_next(now_ms)
         self.requests.tick(now_ms)
@@ -352,11 +350,12 @@ class Migrations(Coordinator):
 
     def role_changed(self, now_ms: int) -> None:
         """Handle a promotion, a demotion or a change of master."""
-        self._awaits_term, self._claim_epoch = False, 0
+        self._is_prepared = self._has_restarted = False
+        self._prepared_offset, self._claim_epoch = -1, 0
         if self.topology.myself.is_master:
-            self._promoted(now_ms)
+            self.resume_grants(now_ms)
+            self._take_over(now_ms)
             return
-        self._promoted_offset = -1
         for grant in list(self.topology.grants.values()):
             if self.outcome.has_arrived(grant):
                 # the export took this node's last slot
@@ -370,40 +369,50 @@ class Migrations(Coordinator):
         self.context.routing.release_all()
         self._forget_finished()
 
-    def _promoted(self, now_ms: int) -> None:
-        """Abort the former master's imports, claim its takings and resolve its open grants."""
+    def _prepare_master(self, now_ms: int) -> None:
+        """Settle the migrations that a promoted or restarted master finds in its data and in nodes.conf.
+
+        End the inherited imports, claim the takings, and then sweep the slots of other shards.
+        """
+        self._is_prepared = True
         if not self.state.replication.is_standby:  # The primary site continues a standby's imports.
-            self.abort_inherited_imports(now_ms)
-        for grant in self.topology.grants.values():
-            self._list_open_grant(grant, now_ms)
-        self._promoted_offset = self.state.replication.offset
-        self._claim_if_committed()
-        self._forget_finished()
+            self.end_inherited_imports(now_ms)
+        if self._has_restarted:  # No election has raised this master's epoch.
+            self._forget_takings(now_ms)
+            topology = self.topology
+            epochs = [one.epoch for one in topology.takings.values() if one.mask & ~topology.myself.slots]
+            if epochs:
+                self._claim_epoch = self.context.reserve_epoch(max(epochs))
+        self._prepared_offset = self.state.replication.offset
 
-    def _resume_after_restart(self, now_ms: int) -> None:
-        """Finish the imports that the loaded files describe. No election has raised this master's epoch."""
-        self._awaits_term = False
-        if not self.state.replication.is_standby:
-            self.abort_inherited_imports(now_ms)
-        self._forget_takings(now_ms)
-        topology = self.topology
-        epochs = [one.epoch for one in topology.takings.values() if one.mask & ~topology.myself.slots]
-        if epochs:
-            self._claim_epoch = self.context.reserve_epoch(max(epochs))
-            self._promoted_offset = self.state.replication.offset
+    def _may_prepare(self) -> bool:
+        """Return whether this master has its role and its data. A restarted synchronous one needs a term."""
+        if not self.topology.myself.is_master or self.state.gates & GATE_LOADING:
+            return False
+        if not self._has_restarted:
+            return True
+        quorum = self.state.replication.quorum
+        has_term = self.topology.synchronous.roster is None or (quorum is not None and bool(quorum.term()))
+        return self.context.role.is_assigned and has_term
 
-    def abort_inherited_imports(self, now_ms: int) -> None:
-        """Abort the imports that this node has followed as a replica or a standby."""
+    def _take_over(self, now_ms: int) -> bool:
+        """Advance the preparation of a new master. Return whether the master has claimed takings."""
+        if not self._is_prepared and self._may_prepare():
+            self._prepare_master(now_ms)
+        return self._prepared_offset >= 0 and self._claim_if_committed()
+
+    def end_inherited_imports(self, now_ms: int) -> None:
+        """End the imports that this node has loaded from its AOF, or followed as a replica or a standby."""
         for arriving in list(self.imports.values()):
             if arriving.job.state == job_state.FOLLOWING:
-                arriving.fail("A failover occurred during slot import", now_ms)
+                arriving.end_inherited(now_ms)
         self._forget_finished()
 
     def _claim_if_committed(self) -> bool:
         """Claim the inherited takings once no failover can undo them. Return whether there were any."""
-        if not self.state.replication.synchronous.is_committed(self._promoted_offset):
+        if not self.state.replication.synchronous.is_committed(self._prepared_offset):
             return False
-        self._promoted_offset = -1
+        self._prepared_offset = -1
         if self._claim_epoch > self.topology.myself.config_epoch:
             self.context.claims.take_epoch(self._claim_epoch)
         inherited = [one for one in self.topology.takings.values() if one.name not in self.imports]

@@ -24,7 +24,7 @@ from redoubt.cluster.migration.staging import BUSY_US_MAX, BrokenImport, Staging
 from redoubt.cluster.migration.stream import PARTS
 from redoubt.cluster.model.slot_grants import SlotGrant
 from redoubt.cluster.slots import slots_of
-from redoubt.data.keyspace.slot_tables import absorb
+from redoubt.data.keyspace.slot_tables import absorb, count_in_databases
 from redoubt.resp.replies import encode_command
 from redoubt.state.server import Session
 
@@ -179,13 +179,31 @@ class Import:
             self.fail("The source granted the slots too late", now_ms)
             return
         self.job.enter(job_state.GRANTED, now_ms)
+        self._install_everywhere(epoch)
+        self._commit_ms = now_ms
+        self._reserve_epoch(epoch, now_ms)
+        self._take_when_acknowledged(now_ms)
+
+    def end_inherited(self, now_ms: int) -> None:
+        """Abort an import without a source, unless this shard has taken the slots and lost only COMMIT."""
+        myself, mask, keyspaces = self.topology.myself, self.job.mask, self.state.keyspaces
+        is_taken = self.state.config.is_cluster_mode and not mask & ~myself.slots
+        if not is_taken or any(count_in_databases(keyspaces, slot) for slot in slots_of(mask)):
+            self.fail("A failover occurred during slot import", now_ms)
+            return
+        try:
+            self.staging.finish()
+        except BrokenImport as broken:
+            self.fail(str(broken), now_ms)
+            return
+        self._install_everywhere(myself.config_epoch)
+        self.succeed(now_ms)
+
+    def _install_everywhere(self, epoch: int) -> None:
         self.install(epoch)
         words = [self.job.source_id.encode(), self.job.target_id.encode(), b"%d" % epoch]
         self._feed_replicas(b"COMMIT", [*words, *range_words(self.job.mask)])
         self.context.feed_slot_ownership(self.job.mask, True)
-        self._commit_ms = now_ms
-        self._reserve_epoch(epoch, now_ms)
-        self._take_when_acknowledged(now_ms)
 
     def _reserve_epoch(self, floor: int, now_ms: int) -> None:
         """Reserve the new config epoch, and replicate it before any other node can see it."""
