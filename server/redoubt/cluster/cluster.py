@@ -49,6 +49,7 @@ from redoubt.cluster.synchronous.shard import SynchronousShard
 from redoubt.command_table.declare import WRITE, Row, flags_of
 from redoubt.command_table.gates import GATE_CLUSTER, GATE_LOADING
 from redoubt.config.safety_timers import FOREVER_MS, probe_ms, stall_ms
+from redoubt.data.keyspace.database import Keyspace
 from redoubt.interfaces import Link
 from redoubt.resp.replies import NO_REPLY, Reply
 from redoubt.state import wait_reasons
@@ -266,6 +267,10 @@ class Cluster(ClusterRouter):
 
     def is_importing(self) -> bool:
         return bool(self.migrations.imports)
+
+    def imported_keyspaces(self) -> list[Keyspace]:
+        imports = [one for one in self.migrations.imports.values() if one.save.has_begun]
+        return [hidden for one in imports for hidden in one.staging.hidden.values()]
 
     def full_sync_started(self, now_ms: int) -> None:
         self.migrations.full_sync_started(now_ms)

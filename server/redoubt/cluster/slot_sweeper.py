@@ -95,4 +95,5 @@ class SlotSweeper:
         if replication.is_feeding:
             replication.feed(keyspace.database, [b"DEL", *keys])
         self.keys_removed += len(keys)
+        self.state.persistence.note_swept(len(keys))
         return len(keys)

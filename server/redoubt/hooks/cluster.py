@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from mypy_extensions import mypyc_attr
 
+from redoubt.data.keyspace.database import Keyspace
 from redoubt.interfaces import Link, LinkOwner
 
 
@@ -89,6 +90,10 @@ class ClusterHook:
     def is_importing(self) -> bool:
         """Return whether a slot import is running. Snapshots omit the imported keys."""
         return False
+
+    def imported_keyspaces(self) -> list[Keyspace]:
+        """Return the hidden keyspaces of the slot imports that are about to end, for the RDB file."""
+        return []
 
     def full_sync_started(self, now_ms: int) -> None:
         """Handle the start of a full sync to a replica. The snapshot omits slots that are being imported."""

@@ -51,6 +51,9 @@ class PersistenceHook:
         """Return whether save points are configured, so that a plain SHUTDOWN saves."""
         return False
 
+    def note_swept(self, count: int) -> None:
+        """Count the deleted keys of slots that have moved away towards the save points."""
+
     def tick(self, now_ms: int) -> None:
         """Start a save that is due."""
 
@@ -78,6 +81,9 @@ class AppendLogHook:
 
     def flush(self, now_ms: int) -> None:
         """Emit the write effect for the buffer, before this iteration's replies are sent."""
+
+    def sync_soon(self) -> None:
+        """Start the next periodic fsync without waiting for the end of the second."""
 
     def unwritten_bytes(self) -> int:
         """Return the buffered bytes that wait for the disk."""

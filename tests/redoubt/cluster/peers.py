@@ -124,9 +124,10 @@ class Peer:
 class Stage(Harness):
     """One real node and the peers of its nodes.conf."""
 
-    def __init__(self, nodes_conf: str, *words: str) -> None:
+    def __init__(self, nodes_conf: str, *words: str, files: dict[str, bytes] | None = None) -> None:
         self.peers: dict[str, Peer] = {}
-        super().__init__("--cluster-enabled", "yes", *words, files={"nodes.conf": nodes_conf.encode()})
+        files = {**(files or {}), "nodes.conf": nodes_conf.encode()}
+        super().__init__("--cluster-enabled", "yes", *words, files=files)
         self.cluster = self.cluster_of()
         for node in self.cluster.topology.sorted_nodes():
             if node is not self.cluster.topology.myself:

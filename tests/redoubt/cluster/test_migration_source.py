@@ -93,6 +93,16 @@ class Move:
         assert self.target.words()[-1] == b"GRANT"
 
 
+def test_writes_continue_until_the_target_has_saved_the_snapshot() -> None:
+    move = Move(keys=5)
+    move.target.say(b"+OK\r\n" + encode_command([b"CLUSTER", b"SYNCSLOTS", b"CAPA", b"SAVED"]))
+    move.run(400)
+    assert move.target.words()[-1] == b"SNAPSHOT-EOF"
+    assert move.client.ask("SET", move.keys[0], "new") == OK
+    move.target.tell("SAVED")
+    move.until_paused()
+
+
 def test_a_target_is_introduced_to_and_sent_every_key_once() -> None:
     move = Move(keys=300)
     assert move.target.got == [
@@ -108,7 +118,7 @@ def test_a_target_is_introduced_to_and_sent_every_key_once() -> None:
             b"1",
             b"500",
         ],
-        [b"CLUSTER", b"SYNCSLOTS", b"CAPA", b"PARTS"],
+        [b"CLUSTER", b"SYNCSLOTS", b"CAPA", b"PARTS", b"SAVED"],
     ]
     move.begin()
     assert move.snapshot() == dict.fromkeys(move.keys, b"v" * 100)

@@ -20,7 +20,7 @@ from redoubt.cluster.commands.admin import refuse_without_role, slot_of
 from redoubt.cluster.commands.inspection import cluster_of, keyspace_by_slot
 from redoubt.cluster.migration import job as job_state
 from redoubt.cluster.migration.definitions import CATALOG, LIBRARY, apply_definition
-from redoubt.cluster.migration.job import CANCELLED, CATCHING_UP, mask_of_words
+from redoubt.cluster.migration.job import CANCELLED, mask_of_words
 from redoubt.cluster.migration.manager import IMPORTS_MAX
 from redoubt.cluster.migration.staging import BrokenImport
 from redoubt.cluster.migration.stream import PARTS
@@ -329,15 +329,13 @@ def _handle_from_source(
             apply_definition(ctx.state, word, argv[3], has_slots=cluster_of(ctx).topology.myself.slots != 0)
         except BrokenImport as broken:
             arriving.fail(str(broken), now_ms)
-    elif word == b"CAPA" and PARTS in argv[3:]:
-        arriving.take_parts()
+    elif word == b"CAPA":
+        arriving.agree(argv[3:])
     elif word == b"SNAPSHOT-EOF":
         try:
-            arriving.require_whole()
+            arriving.end_snapshot(now_ms)
         except BrokenImport as broken:
             arriving.fail(str(broken), now_ms)
-        else:
-            arriving.job.enter(CATCHING_UP, now_ms)
     elif word == b"PAUSED" and len(argv) == 4:
         arriving.prepare(integer(argv[3]), now_ms)
     elif word == b"RESUMED":

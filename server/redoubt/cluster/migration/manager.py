@@ -5,6 +5,7 @@
     ESTABLISH  --------------------------------------->  import into a hidden keyspace
     KEYS (snapshot of the slots), STREAM (changes) --->  applied, replicated, acknowledged
     CATALOG, LIBRARY (only to a new shard) ----------->  applied and replicated (`definitions.py`)
+               <--------------------------------------- SAVED: the snapshot is durable (`durability.py`)
     nearly caught up: writes to the slots pause
     PAUSED     --------------------------------------->
                <--------------------------------------- READY: the target's replicas have everything

@@ -1,7 +1,7 @@
 """The source's side of one slot migration, from the dial to the grant.
 
     CONNECTING -AUTH, ESTABLISH-> ESTABLISHING -OK-> SNAPSHOTTING -all sent-> REPLICATING
-    REPLICATING -nearly caught up: pause writes-> PAUSED -READY, grant replicated and durable-> GRANTED
+    REPLICATING -SAVED, nearly caught up: pause-> PAUSED -READY, grant replicated and durable-> GRANTED
     PAUSED -no READY or no replica acknowledgement within the pause-> REPLICATING (limited retries)
     any error before GRANTED -> failed: the source keeps serving
 
@@ -24,6 +24,7 @@ from redoubt.clients.outbound import ReservedReplies, Route
 from redoubt.cluster.migration import job as job_state
 from redoubt.cluster.migration.context import Coordinator, MigrationContext
 from redoubt.cluster.migration.definitions import UnsentDefinitions
+from redoubt.cluster.migration.durability import SAVED
 from redoubt.cluster.migration.job import MigrationJob, range_words
 from redoubt.cluster.migration.outcome import GRANT_MS_MAX, Outcome
 from redoubt.cluster.migration.stream import PARTS, SlotStream
@@ -89,6 +90,7 @@ class Export(LinkOwner):
         self._throttle = MigrationThrottle()
         self._is_throttled = False
         self._awaits_auth = False
+        self._awaits_saved = False
         self._sent_ms = 0
         self._has_sent_end = False
         self._again_ms = 0
@@ -133,7 +135,7 @@ class Export(LinkOwner):
         self._awaits_auth = outbound.greet(self.state, link, Route.REPLICATION)
         words = [b"ESTABLISH", b"SOURCE", self.job.source_id.encode(), b"NAME", self.job.name.encode()]
         self._send(*words, b"SLOTSRANGE", *range_words(self.job.mask))
-        self._send(b"CAPA", PARTS)  # an older target ignores this message
+        self._send(b"CAPA", PARTS, SAVED)  # an older target ignores this message
         self.job.enter(job_state.ESTABLISHING, now_ms)
 
     def failed(self, link: Link, is_refused: bool, now_ms: int) -> None:
@@ -198,8 +200,12 @@ class Export(LinkOwner):
         if word == b"ACK" and rest:
             self.acked_bytes = int(rest[0])
             self._measure()
-        elif word == b"CAPA" and PARTS in rest and self.stream is not None:
-            self.stream.send_parts()
+        elif word == b"CAPA" and self.stream is not None:
+            self._awaits_saved = SAVED in rest
+            if PARTS in rest:
+                self.stream.send_parts()
+        elif word == SAVED:
+            self._awaits_saved = False
         elif word == b"READY" and rest:
             if self.job.state == job_state.PAUSED and int(rest[0]) == self.pauses and self._intent_offset < 0:
                 self._intend(now_ms)
@@ -250,7 +256,7 @@ class Export(LinkOwner):
             self._tick_paused(now_ms)
         if self.stream is not None and (self.stream.is_snapshot_done or not self._has_room()):
             self._pump(self.stream, now_ms)
-        if self.job.state == job_state.REPLICATING:
+        if self.job.state == job_state.REPLICATING and not self._awaits_saved:
             self._pause_if_near(now_ms)
         if self.stream is not None and not self.is_switching:
             self._throttle_writes(self.stream, now_ms)

@@ -44,6 +44,7 @@ class Staging:
     def __init__(self, state: ServerState) -> None:
         self.state = state
         self.key_count = 0
+        self.command_count = 0
         # The hidden keyspaces by database, each created on first use.
         self.hidden: dict[int, Keyspace] = {}
         # The session that runs the changes. It has no gates, sends no replies, and expires nothing at time 0.
@@ -60,6 +61,10 @@ class Staging:
     def is_behind(self) -> bool:
         """Return whether a received batch is not completely applied."""
         return self._entries.is_paused or len(self._waiting) > 0
+
+    @property
+    def change_count(self) -> int:
+        return self.key_count + self.command_count
 
     @property
     def is_within_entry(self) -> bool:
@@ -144,6 +149,7 @@ class Staging:
             commands = read_commands(batch)
         except (ProtocolError, Underrun) as error:
             raise BrokenImport("Invalid batch of changes") from error
+        self.command_count += len(commands)
         for argv in commands:
             if argv[0] == b"FLUSHALL":
                 for hidden in self.hidden.values():

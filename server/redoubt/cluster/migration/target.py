@@ -1,6 +1,7 @@
 """The target's side of one slot migration, on the master and on its replicas.
 
-    RECEIVING -SNAPSHOT-EOF-> CATCHING_UP -PAUSED, replicas caught up: send READY-> REQUESTED
+    RECEIVING -SNAPSHOT-EOF-> CATCHING_UP, which sends SAVED once the keys are durable (`durability.py`)
+    CATCHING_UP -PAUSED, replicas caught up: send READY-> REQUESTED
     REQUESTED -GRANT: the keys become visible, also on the replicas-> GRANTED
     GRANTED -replicas acknowledged-> success: this node owns the slots under a new config epoch
     any error before GRANTED -> failed: the keys are dropped, also on the replicas
@@ -19,7 +20,9 @@ from typing import Final
 from redoubt.clients import holds
 from redoubt.cluster.migration import job as job_state
 from redoubt.cluster.migration.context import Coordinator, MigrationContext
+from redoubt.cluster.migration.durability import SAVED, ImportSave
 from redoubt.cluster.migration.job import MigrationJob, range_words
+from redoubt.cluster.migration.outcome import POLL_MS
 from redoubt.cluster.migration.staging import BUSY_US_MAX, BrokenImport, Staging
 from redoubt.cluster.migration.stream import PARTS
 from redoubt.cluster.model.slot_grants import SlotGrant
@@ -53,6 +56,8 @@ class Import:
         self.job = job
         self.session = session
         self.staging = Staging(self.state)
+        self.save = ImportSave(self.state, self.staging)
+        self._owes_saved = False  # The source waits for SAVED.
         # Whether batches may end inside a value, and whether the replicas know that a batch did.
         self._takes_parts = session is None
         self._has_announced_parts = False
@@ -101,14 +106,30 @@ class Import:
             if session is session.state.current and session.parser.pending_bytes():
                 holds.yield_turn(session)
 
-    def take_parts(self) -> None:
-        """Accept batches that end inside a value, and advertise that to the source."""
-        self._takes_parts = True
-        self.send(b"CAPA", PARTS)
+    def agree(self, offered: list[bytes]) -> None:
+        """Use the capabilities that both sides have, and send them to the source."""
+        shared = [word for word in (PARTS, SAVED) if word in offered]
+        self._takes_parts, self._owes_saved = PARTS in shared, SAVED in shared
+        if shared:
+            self.send(b"CAPA", *shared)
 
-    def require_whole(self) -> None:
-        """Fail the import if the batches so far end inside a value. May raise BrokenImport."""
+    def end_snapshot(self, now_ms: int) -> None:
+        """Handle SNAPSHOT-EOF. Raise BrokenImport if the batches so far end inside a value."""
         self.staging.add(b"", False)
+        self.job.enter(job_state.CATCHING_UP, now_ms)
+        self._send_saved_when_durable(now_ms)
+
+    def _send_saved_when_durable(self, now_ms: int) -> None:
+        if not self._is_saving():
+            return
+        if not self.save.has_begun and (self.staging.is_behind or self.context.sweeper.mask & self.job.mask):
+            return
+        if self.save.advance(now_ms):
+            self._owes_saved = False
+            self.send(SAVED)
+
+    def _is_saving(self) -> bool:
+        return self._owes_saved and self.job.state == job_state.CATCHING_UP
 
     def take_changes(self, batch: bytes) -> None:
         """Run a change batch. Raise BrokenImport if a command fails."""
@@ -153,7 +174,7 @@ class Import:
     def _send_ready_when_acknowledged(self, now_ms: int) -> None:
         if self.job.state == job_state.REQUESTED or not self._may_switch(now_ms):
             return
-        if self.coordinator.is_source_switching() or self._is_behind():
+        if self._owes_saved or self.coordinator.is_source_switching() or self._is_behind():
             return
         if self.state.replication.is_acknowledged(self._ready_offset):
             self.job.enter(job_state.REQUESTED, now_ms)
@@ -214,6 +235,7 @@ class Import:
     def install(self, epoch: int) -> None:
         """Merge the hidden keys into the visible databases, and record the taking."""
         job = self.job
+        self.save.before_install()
         for database, hidden in self.staging.hidden.items():
             absorb(self.state.keyspaces[database], hidden)
         self.staging.leave_memory()
@@ -328,6 +350,11 @@ class Import:
             return
         if self.session is None:
             return
+        try:
+            self._send_saved_when_durable(now_ms)
+        except BrokenImport as broken:
+            self.fail(str(broken), now_ms)
+            return
         if self._attempt:
             self._send_ready_when_acknowledged(now_ms)
         objection = self._objection()
@@ -348,7 +375,9 @@ class Import:
         if self.session is None and not self.is_committed:
             return 0
         is_waiting = self.is_committed or (self._attempt and self.job.state != job_state.REQUESTED)
-        return now_ms + 1 if is_waiting or self._owes_acknowledgement() else 0
+        if is_waiting or self._owes_acknowledgement():
+            return now_ms + 1
+        return now_ms + POLL_MS if self._is_saving() else 0
 
     def follow(self) -> None:
         """Continue as a replica after a demotion. The new master decides how the import ends."""

@@ -25,7 +25,7 @@ from redoubt.persist.aof.files import OFF, ON, RETRY_MS, WAIT_REWRITE, AofFiles
 from redoubt.persist.aof.load import AofLoader
 from redoubt.persist.aof.manifest import Manifest
 from redoubt.persist.aof.rewrite import BaseFileWrite, Rewrite, Rewriter, begin_base
-from redoubt.persist.aof.writer import AofWriter, Creation
+from redoubt.persist.aof.writer import SYNC_PERIOD_MS, AofWriter, Creation
 from redoubt.persist.snapshot.forkless import drained
 from redoubt.state.scheduler import Backlog
 
@@ -55,6 +55,9 @@ class AppendLog(AppendLogHook):
 
     def flush(self, now_ms: int) -> None:
         self.writer.flush(now_ms)
+
+    def sync_soon(self) -> None:
+        self.writer.synced_ms = self.state.now_ms - SYNC_PERIOD_MS
 
     def write_error(self) -> str:
         """Return the current disk error, or an empty string if there is none or the AOF is off."""

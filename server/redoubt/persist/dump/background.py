@@ -41,6 +41,7 @@ class BackgroundSave(ForkJob):
         self.started_ms = now_ms
         self.changes_made = state.dispatcher.elements_changed
         self.key_count = 0
+        self.error: str | None = None  # The outcome, which is empty after a success.
         self.syncs_early = state.config.rdb_save_incremental_fsync
 
     def advance(self) -> Backlog:
@@ -73,7 +74,7 @@ class SlicedSave(BackgroundSave):
         self, state: ServerState, path: str, on_done: Callable[[BackgroundSave, str, int], None], now_ms: int
     ) -> None:
         super().__init__(state, path, on_done, now_ms)
-        self.file = SlicedFile(state, self.path, begin_snapshot(state), self.syncs_early)
+        self.file = SlicedFile(state, self.path, begin_snapshot(state, has_imports=True), self.syncs_early)
         self.key_count = self.file.snapshot.key_count
 
     def advance(self) -> Backlog:
@@ -127,7 +128,7 @@ class ForkedSave(BackgroundSave):
         state = self.state
         for keyspace in state.keyspaces:
             keyspace.snapshots = []  # the child must not feed the parent's running snapshots
-        self._snapshot = begin_snapshot(state)
+        self._snapshot = begin_snapshot(state, has_imports=True)
         return drained(self._snapshot)
 
     def keys_written(self) -> int:

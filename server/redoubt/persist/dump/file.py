@@ -53,6 +53,8 @@ class DumpFile(PersistenceHook):
         self._job = state.scheduler.register("save", self._write_slice)
         self.saved_ms = state.now_ms
         self.changes_saved = 0
+        # Swept keys count towards the save points, but are no writes that a crash could lose.
+        self._swept = self._swept_saved = self._swept_at_save = 0
         self.saves = 0
         self.save_error = ""  # why the last background save failed
         self.consecutive_failures = 0
@@ -70,7 +72,10 @@ class DumpFile(PersistenceHook):
 
     def changes(self) -> int:
         """Return the number of changes since the last successful save."""
-        return self.changes_made() - self.changes_saved
+        return self.changes_made() - self.changes_saved + self._swept - self._swept_saved
+
+    def note_swept(self, count: int) -> None:
+        self._swept += count
 
     def changes_made(self) -> int:
         """Return the number of elements that commands have changed since startup, as Redis counts them."""
@@ -129,8 +134,8 @@ class DumpFile(PersistenceHook):
             self.waiting.append((job, is_latest))
             return
         self.give_up_background()
-        save = ForegroundSave(self, job)
-        chunks = latest(self.state) if is_latest else drained(begin_snapshot(self.state))
+        save, self._swept_at_save = ForegroundSave(self, job), self._swept
+        chunks = latest(self.state) if is_latest else drained(begin_snapshot(self.state, has_imports=True))
         syncs_early = self.state.config.rdb_save_incremental_fsync
         self.state.effects.append(SaveFile(save, self.path(), chunks, True, syncs_early))
 
@@ -140,6 +145,7 @@ class DumpFile(PersistenceHook):
             return False
         self.tried_ms = now_ms
         self.is_scheduled = False
+        self._swept_at_save = self._swept
         if self.state.config.snapshot_mode == "fork":
             self.background = ForkedSave(
                 self.state, self.path(), self.background_ended, self.note_fork, now_ms
@@ -149,11 +155,16 @@ class DumpFile(PersistenceHook):
             self.state.wake(self._job)
         return True
 
+    def save_soon(self, now_ms: int) -> None:
+        """Start a background save now, or as soon as one is allowed."""
+        self.is_scheduled = True
+        self.tick(now_ms)
+
     def background_ended(self, save: BackgroundSave, error: str, now_ms: int) -> None:
         """Record the outcome of a background save, unless the save was cancelled earlier."""
         if self.background is not save:
             return
-        self.background = None
+        self.background, save.error = None, error
         self.background_duration_ms = now_ms - save.started_ms
         self.copied_bytes = save.private_bytes_max if isinstance(save, ForkedSave) else 0
         if error == CANCELLED:
@@ -193,7 +204,7 @@ class DumpFile(PersistenceHook):
     def saved(self, changes_made: int, now_ms: int) -> None:
         """Record a successful save that includes the first `changes_made` changes."""
         self.saved_ms = now_ms
-        self.changes_saved = changes_made
+        self.changes_saved, self._swept_saved = changes_made, self._swept_at_save
         self.saves += 1
         self.set_save_error("")
 
@@ -324,7 +335,7 @@ class Load(FileJob):
 
 def latest(state: ServerState) -> Iterator[bytes]:
     """Yield the dataset as it is when the first chunk is requested."""
-    yield from drained(begin_snapshot(state))
+    yield from drained(begin_snapshot(state, has_imports=True))
 
 
 class ForegroundSave(FileJob):

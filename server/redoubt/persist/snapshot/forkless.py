@@ -78,12 +78,14 @@ def begin_snapshot(
     rdb_format: RdbFormat | None = None,
     is_export: bool = False,
     has_indexes: bool = True,
+    has_imports: bool = False,
 ) -> Snapshot:
     """Start an RDB snapshot of the current dataset, with its auxiliary fields.
 
     Tools can omit the keys or the function libraries through `has_data` and `has_functions`. The default
     format is that of the directive rdb-format. `is_export` says that the reader is not Redoubt.
-    `has_indexes` adds the images of the search indexes, which only a Redoubt server can use.
+    `has_indexes` adds the images of the search indexes, which only a Redoubt server can use. `has_imports`
+    adds the keys of slots that this node is about to take, which only its own RDB file needs.
     """
     fields = [
         (b"redis-ver", REDIS_VERSION.encode()),
@@ -104,6 +106,8 @@ def begin_snapshot(
     if state.memory.limit_bytes:
         writer.packed_bytes_max = deferred_bytes_max(state)
     keyspaces = state.keyspaces if has_data else []
+    if has_imports and state.cluster is not None:
+        keyspaces = keyspaces + state.cluster.imported_keyspaces()
     functions = state.scripting.library_codes() if has_functions else []
     is_receiving = state.replication.is_syncing or (
         state.cluster is not None and state.cluster.is_importing()
