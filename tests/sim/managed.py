@@ -72,7 +72,8 @@ class Managed(Stage):
         if self._changes == self.kubernetes.changes:
             return
         self._changes = self.kubernetes.changes
-        self.members = [[] for _ in range(self.shards)]
+        highest = max((one.pod.shard or 0 for one in self.kubernetes.pods.values()), default=0)
+        self.members = [[] for _ in range(max(self.shards, highest + 1))]
         for _, placed in sorted(self.kubernetes.pods.items()):
             if placed.pod.shard is not None:
                 self.members[placed.pod.shard].append(placed.address)

@@ -96,6 +96,7 @@ class OperatorModel:
         self.has_api = True
         self.can_write_status = True
         self.is_stopped = False
+        self.reads_migrations = False
         self.resync_ms = LOOK_AGAIN_MS_MAX
         self._pause_ms = 0
         self.reconciles = 0
@@ -181,7 +182,7 @@ class OperatorModel:
             questions = []
             if connection is not None:
                 questions = [connection.ask(["REDOUBT", "STATUS"]), connection.ask(["CLUSTER", "NODES"])]
-                if self.spec.durability.is_synchronous or self.spec.sites is not None:
+                if self.reads_migrations or self.spec.durability.is_synchronous or self.spec.sites:
                     questions.append(connection.ask(["CONFIG", "GET", *QUERIED]))
                     questions.append(connection.ask(["CLUSTER", "GETSLOTMIGRATIONS"]))
             asked.append((pod, questions))

@@ -18,7 +18,7 @@ from tests.sim.life.clients import Clients
 from tests.sim.life.cluster import Cluster
 from tests.sim.life.layout import Layout, layout_of
 from tests.sim.life.model import SHAPES, Journal, Write
-from tests.sim.life.runs import FAULTS_MAX, Outcome, draw, play, shrink, undrawn_pairs
+from tests.sim.life.runs import FAULTS_MAX, RESHARDING_SEED_MIN, Outcome, draw, play, shrink, undrawn_pairs
 from tests.sim.life.script import Step, Violation, parse_step
 from tests.sim.life.steps import KINDS
 
@@ -27,7 +27,7 @@ PAIR = Layout(topology="Replicated", shards=1)
 LONG_RUN = range(3_000)
 
 
-@pytest.mark.parametrize("seed", range(1, 5))
+@pytest.mark.parametrize("seed", [*range(1, 5), RESHARDING_SEED_MIN + 2, RESHARDING_SEED_MIN + 8])
 def test_a_random_life_passes_all_checks(seed: int) -> None:
     assert play(draw(seed)).violation is None
 

@@ -12,6 +12,7 @@ from functools import partial
 from random import Random
 from typing import Final
 
+from redoubt.cluster.slots import key_slot
 from redoubt.resp.decoder import NeedMore, ReplyDecoder
 from redoubt.resp.replies import ErrorReply, Reply, encode_command
 from testbed.simulator.hosts import CLIENTS, End
@@ -30,6 +31,8 @@ SERVICE_TIMEOUT_MS: Final = 2_000
 PUSH_AFTER_MS: Final = 100
 # A slow script or transaction consists of commands of this duration.
 SLICE_MS: Final = 50
+# The journals of a cluster that reshards, which are spread over the slots.
+MOVING_JOURNALS: Final = 4
 
 BODY: Final = (
     b"for i = 1, ARGV[2] do redis.call('%b', KEYS[3], %d) end redis.call(unpack(ARGV, 3)) "
@@ -83,17 +86,17 @@ class Clients:
         # Receives each closed connection and each unexpected error.
         self.on_failure: Callable[[str], None] = lambda what: None
         self.random = Random(f"clients {cluster.layout.seed}")
-        width = SLOTS // cluster.shards
-        self.journals = [
-            Journal(shard, tag_in(shard * width, (shard + 1) * width - 1)) for shard in range(cluster.shards)
-        ]
+        count = MOVING_JOURNALS if cluster.layout.reshards else cluster.shards
+        width = SLOTS // count
+        self.journals = [Journal(at, tag_in(at * width, (at + 1) * width - 1)) for at in range(count)]
+        self.follow_slots()
         self.reads: dict[Journal, list[Operation]] = {one: [] for one in self.journals}
         self.mode = "idle"  # busy, idle or deleting
         self.forms: list[str] = ["plain"]
         self.active_since_ms = 0
         self._served: set[Placed] = set()
         if cluster.layout.topology == "Replicated":
-            self._loop(self.journals[0], None, None)
+            self._loop(None, None)
 
     def set_workload(self, mode: str, forms: list[str]) -> None:
         if self.mode == "idle":
@@ -105,7 +108,16 @@ class Clients:
         for placed in self.cluster.kubernetes.pods.values():
             if placed not in self._served and placed.pod.shard is not None:
                 self._served.add(placed)
-                self._loop(self.journals[placed.pod.shard], placed, None)
+                self._loop(placed, None)
+
+    def follow_slots(self) -> None:
+        """Assign each journal to the shard that now has its slot."""
+        for journal in self.journals if self.cluster.layout.reshards else ():
+            if (shard := self.cluster.shard_of(key_slot(journal.key))) is not None:
+                journal.shard = shard
+
+    def journals_of(self, shard: int | None) -> list[Journal]:
+        return [one for one in self.journals if one.shard == shard]
 
     def connect(self, address: str, origin: str = CLIENTS) -> Connection | None:
         end = self.world.connect(address, origin=origin)
@@ -133,15 +145,16 @@ class Clients:
 
     # The endless clients.
 
-    def _loop(self, journal: Journal, placed: Placed | None, connection: Connection | None) -> None:
+    def _loop(self, placed: Placed | None, connection: Connection | None, turn: int = 0) -> None:
         """Send the next request of a member's client, or of the Service's client if `placed` is None."""
 
         def again(delay_ms: int, kept: Connection | None) -> None:
-            self.world.after(delay_ms, partial(self._loop, journal, placed, kept))
+            self.world.after(delay_ms, partial(self._loop, placed, kept, turn + 1))
 
         if placed is not None and placed.is_gone:
             return
-        if self.mode == "idle":
+        journals = self.journals_of(0 if placed is None else placed.pod.shard)
+        if self.mode == "idle" or not journals:
             again(PAUSE_MS[1], connection)
             return
         if connection is None or connection.end.is_closed:
@@ -156,9 +169,9 @@ class Clients:
                 used = pending.pop()
                 if placed is None and not is_accepted:
                     used.close()
-                again(self.random.randint(*PAUSE_MS), used)
+                again(self.random.randint(*PAUSE_MS) // len(journals), used)
 
-        self._request(connection, journal, finish)
+        self._request(connection, journals[turn % len(journals)], finish)
         if placed is None:
             self.world.after(SERVICE_TIMEOUT_MS, partial(finish, False))
 

@@ -101,6 +101,7 @@ class Cluster(Managed):
     def lead(self) -> Leader:
         leader = Leader(self.world, self.kubernetes, self.spec, len(self.operators) + 1)
         leader.ordered, leader.address, leader.idle_poll_ms = self._ordered, self.leader_machine, 50
+        leader.reads_migrations = self.layout.reshards
         if self.operators:
             leader.meta = self.operator.meta
         self.operators.append(leader)
@@ -110,6 +111,15 @@ class Cluster(Managed):
         meta = self.operator.meta
         self.operator.meta = replace(meta, annotations={**meta.annotations, name: value})
         self.kubernetes.changes += 1
+
+    def edit(self, **fields: Any) -> None:
+        """Change fields of the spec."""
+        self.spec = replace(self.spec, **fields)
+        self.shards = self.spec.shards
+        for leader in self.operators:
+            leader.spec = self.spec
+        self.kubernetes.changes += 1
+        self._refresh()
 
     def condition(self, type_: str) -> Mapping[str, str]:
         return next(one for one in self.kubernetes.status["conditions"] if one["type"] == type_)
@@ -126,7 +136,18 @@ class Cluster(Managed):
         return self.layout.tiebreaker != "on" or self.replicas == 0 or states <= {"Armed"}
 
     def has_recovered(self) -> bool:
-        return self.holds("Ready") and self.is_armed() and self.is_healthy()
+        is_resized = len(self.members) == self.shards and "moves" not in self.kubernetes.status
+        return self.holds("Ready") and self.is_armed() and self.is_healthy() and is_resized
+
+    def shard_of(self, slot: int) -> int | None:
+        """Return the shard with the newest claim to a slot, or None if no master serves the slot."""
+        claims = [
+            (myself.config_epoch, shard)
+            for shard in range(len(self.members))
+            if (master := self.master_of(shard))
+            and (myself := self.cluster(master).topology.myself).slots >> slot & 1
+        ]
+        return max(claims)[1] if claims else None
 
     # Machines.
 

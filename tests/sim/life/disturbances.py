@@ -33,6 +33,7 @@ class Effect(Enum):
     CONTROL = auto()  # The operator cannot work.
     MILD = auto()  # No server stops working.
     PLANNED = auto()  # A person asks for a change.
+    HIBERNATION = auto()  # All servers save their data and stop.
     LOAD = auto()  # A client runs a slow command, which is no fault.
 
 

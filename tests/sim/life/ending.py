@@ -1,7 +1,8 @@
 """The end of every run: repair, recover, compare the data with the model, and expose hidden damage.
 
 A cluster must recover without a person, apart from the cases in `hints.py`. Finally the members save and are
-killed, and the data must not change.
+killed, and the data must not change. A cluster that reshards then deletes keys, shrinks to one shard, and is
+killed again.
 """
 
 from __future__ import annotations
@@ -16,6 +17,7 @@ from tests.sim import linearizability, porcupine
 from tests.sim.life.hints import follow_hints
 from tests.sim.life.life import SAMPLE_MS, Life
 from tests.sim.life.model import SHORT_TTL_MS, Journal
+from tests.sim.life.scattered import PREFIX
 from tests.sim.life.script import Step, Violation
 from tests.sim.life.steps import perform
 
@@ -39,11 +41,17 @@ def end(life: Life, uses_porcupine: bool = False) -> None:
         life.audit.check_losses(journal, lost[journal])
         if life.layout.is_synchronous and not life.cluster.holds("DataLost"):
             _check_linearizable(life, journal, history, uses_porcupine)
-    life.audit.check_no_false_alarm(histories)
+    if not life.scattered.has_lost:
+        life.audit.check_no_false_alarm(histories)
     loss = life.cluster.condition("DataLost")
     life.output.append(f"acknowledged writes: {'some are lost' if any(lost.values()) else 'all are kept'}")
     life.output.append(f"DataLost: {loss['status']} ({loss['reason']})")
     _expose_damage(life, histories)
+    if life.layout.reshards and life.cluster.shards > 1:
+        perform(life, Step("keys", {"do": "delete", "every": 2}))
+        perform(life, Step("scale", {"shards": 1}))
+        _check_unchanged(life, histories, "the last scale-in")
+        _expose_damage(life, histories, saves=False)
 
 
 def _reaches(life: Life, condition: Callable[[], bool], limit_ms: int) -> bool:
@@ -100,11 +108,16 @@ def _compare(life: Life) -> dict[Journal, bytes]:
 
     if not _reaches(life, lambda: cluster.is_healthy() and are_equal(), WRITE_MS_MAX):
         raise Violation("data", "a replica that is in sync differs from its master")
+    life.clients.follow_slots()
+    if life.layout.reshards:
+        life.scattered.check()
     for journal in life.clients.journals:
         master = cluster.master_of(journal.shard)
         history, keys = life.clients.ask(master, [[b"GET", journal.key], [b"KEYS", b"*"]])
         assert isinstance(history, bytes | None) and isinstance(keys, list), (history, keys)
         histories[journal] = history or b""
+        others = [one.prefix for one in life.clients.journals_of(journal.shard) if one is not journal]
+        keys = [key for key in keys if not key.startswith((PREFIX, *others))]
         shapes = journal.check_keys(history or b"", set(keys), life.world.steps_clocks)
         reads = [[shape.read[0], key, *shape.read[1:]] for key, shape in shapes.items()]
         replies = life.clients.ask(master, reads, 60_000) if reads else []
@@ -130,25 +143,27 @@ def _check_linearizable(life: Life, journal: Journal, history: bytes, uses_porcu
         raise Violation("linearizability", str(error)) from error
 
 
-def _expose_damage(life: Life, histories: dict[Journal, bytes]) -> None:
+def _expose_damage(life: Life, histories: dict[Journal, bytes], saves: bool = True) -> None:
     """Make the cluster depend on its files, or else on its replicas, and compare the data again."""
     layout, cluster = life.layout, life.cluster
-    was_lost = cluster.holds("DataLost")
     # Without `fsync`, the files of a synchronous shard are no proof.
     if layout.persistence != "none" and layout.durability in ("asynchronous", "fsync"):
-        for address in cluster.addresses() if layout.persistence == "rdb" else ():
+        for address in cluster.addresses() if layout.persistence == "rdb" and saves else ():
             life.clients.ask(address, [[b"SAVE"]])
         perform(life, Step("kill", {"scope": "all"}))
     elif layout.replicas:
         perform(life, Step("kill"))
     else:
         return
+    _check_unchanged(life, histories, "the last restart")
+
+
+def _check_unchanged(life: Life, histories: dict[Journal, bytes], cause: str) -> None:
+    cluster, was_lost = life.cluster, life.cluster.holds("DataLost")
     life.world.run(SAMPLE_MS)
     _recover(life)
     for journal, history in _compare(life).items():
         if history != histories[journal]:
-            raise Violation(
-                "hidden damage", f"the last restart has changed the data of shard {journal.shard}"
-            )
+            raise Violation("hidden damage", f"{cause} has changed the data of shard {journal.shard}")
     if cluster.holds("DataLost") and not was_lost and not life.world.steps_clocks:
-        raise Violation("false alarm", f"the last restart: {cluster.condition('DataLost')['message']}")
+        raise Violation("false alarm", f"{cause}: {cluster.condition('DataLost')['message']}")

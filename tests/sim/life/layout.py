@@ -25,7 +25,16 @@ class Layout:
     durability: str = "asynchronous"  # asynchronous, synchronous, fsync or degrade
     tiebreaker: str = "on"  # on, off, or mixed if one member runs a release without the tie-breaker
     dataset: str = "ordinary"  # A full dataset also brings the limits of `testbed.simulator.pods`.
+    resharding: str = "off"  # With `on`, the number of shards may change, and more slots have keys.
     seed: int = 0
+
+    @property
+    def reshards(self) -> bool:
+        return self.resharding == "on"
+
+    @property
+    def can_hibernate(self) -> bool:
+        return self.volumes != "none" and self.persistence != "none"
 
     @property
     def is_synchronous(self) -> bool:
@@ -58,6 +67,22 @@ def layout_of(step: Step) -> Layout:
     assert step.name == "cluster", f"The first step must be `cluster`, not `{step.name}`."
     arguments: dict[str, Any] = dict(step.arguments)
     return Layout(**({"shards": 1} if step.word("topology") == "Replicated" else {}) | arguments)
+
+
+def draw_resharding_layout(random: Random, seed: int) -> Layout:
+    """Draw a small layout whose number of shards may change."""
+    choice = random.choice
+    volumes = choice(("none", "network", "network", "network", "network"))
+    replicas = choice((0, 0, 1, 1))
+    return Layout(
+        shards=choice((1, 1, 2, 2, 3)),
+        replicas=replicas,
+        volumes=volumes,
+        persistence="none" if volumes == "none" else choice(("rdb", "rdb", "aof")),
+        dataset=choice(("tiny", "ordinary")),
+        resharding="on",
+        seed=seed,
+    )
 
 
 def draw_layout(random: Random, seed: int) -> Layout:

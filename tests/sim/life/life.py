@@ -15,6 +15,7 @@ from tests.sim.life.cluster import Cluster
 from tests.sim.life.disturbances import Disturbances
 from tests.sim.life.layout import KEYS_BY_DATASET, Layout
 from tests.sim.life.promises import Promises
+from tests.sim.life.scattered import KEYS, Scattered
 from tests.sim.life.script import Step
 
 SAMPLE_MS: Final = 250
@@ -34,6 +35,7 @@ class Life:
         self.audit = Audit(cluster, self.disturbances, self.clients.journals)
         self.promises = Promises(self.disturbances, self.clients, self.audit)
         self.clients.on_failure = self.promises.note_failure
+        self.scattered = Scattered(self.clients, self.disturbances)
         self.last_victim: Placed | None = None
         # The lines that the current step prints into a transcript.
         self.output: list[str] = []
@@ -41,6 +43,8 @@ class Life:
         self.first_masters = [cluster.master_of(shard) for shard in range(cluster.shards)]
         for journal in self.clients.journals:
             self.clients.load(journal, KEYS_BY_DATASET[layout.dataset])
+        if layout.reshards:
+            self.scattered.change(KEYS, b"first")
         if layout.tiebreaker == "mixed" and layout.replicas:  # Without replicas, no member has witnesses.
             self._downgrade(cluster.random.choice(cluster.addresses()))
         self.clients.set_workload("busy", ["plain"])
@@ -57,6 +61,7 @@ class Life:
     def _sample(self) -> None:
         self.world.after(SAMPLE_MS, self._sample)
         self.clients.follow_pods()
+        self.clients.follow_slots()
         self.audit.sample()
         self.disturbances.settle()
         self.promises.check()
@@ -67,11 +72,11 @@ class Life:
         `on` is `master`, `replica`, `replica2`, `same` for the victim of the previous step, or `lone` for the
         member whose zone has the fewest members of the shard.
         """
-        role, shard = step.word("on", "master"), step.number("shard") % self.cluster.shards
+        role, shard = step.word("on", "master"), step.number("shard") % len(self.cluster.members)
         if role == "same" and self.last_victim is not None:
             return None if self.last_victim.is_gone else self.last_victim
         pods = [one for one in self.cluster.pods_of(shard) if one.pod.node in self.cluster.kubernetes.nodes]
-        acknowledged = self.clients.journals[shard].acknowledged
+        acknowledged = next((one.acknowledged for one in self.clients.journals_of(shard)), [])
         master = self.cluster.master_of(shard) or (acknowledged[-1].member if acknowledged else "")
         pods.sort(key=lambda one: one.address != master)
         if role == "lone":

@@ -16,7 +16,7 @@ from typing import Final
 from testbed.simulator.sockets import SocketWorld
 from tests.sim.life.clients import FORMS
 from tests.sim.life.ending import end
-from tests.sim.life.layout import Layout, draw_layout, layout_of
+from tests.sim.life.layout import Layout, draw_layout, draw_resharding_layout, layout_of
 from tests.sim.life.life import Life
 from tests.sim.life.logs import log, printed_log
 from tests.sim.life.script import DURATIONS, Step, Violation
@@ -46,6 +46,15 @@ STRIKES: Final = (
     "delete-pod",
     "lose-node",
 )
+# The seeds from here on change the number of shards. Half of their steps are operations, and half are faults.
+RESHARDING_SEED_MIN: Final = 1_000_000
+RESHARDING_OPERATIONS: Final = ("scale", "scale", "scale", "keys", "keys", "hibernate")
+RESHARDING_FAULTS: Final = (
+    *("kill", "kill", "kill", "power-off", "freeze", "isolate", "stall-disk"),
+    *("delete-pod", "switch-over", "save", "stop-operator", "outdate-status"),
+)
+# A resharding of a small dataset takes one to three seconds.
+RESHARDING_WAITS_MS: Final = (300, 700, 1_000, 1_500, 2_500, 6_000, 6_000, 6_000, 6_000)
 # The arguments that shrinking tries to leave out.
 OPTIONAL: Final = ("dataset", "tiebreaker", "durability", "zones", "scope", "only", "at", "for")
 DRAWN: Final = [name for name, kind in KINDS.items() if kind.weight]
@@ -64,6 +73,8 @@ class Outcome:
 def draw(seed: int) -> list[Step]:
     """Return the steps of a seed. The first one is `cluster`."""
     random = Random(f"life {seed}")
+    if seed >= RESHARDING_SEED_MIN:
+        return _draw_resharding(random, draw_resharding_layout(random, seed))
     layout = draw_layout(random, seed)
     forms = ",".join(random.sample(FORMS, random.choice((1, 1, 1, 2, len(FORMS)))))
     modes = random.choice((["busy"], ["busy"], ["busy", "busy", "idle", "deleting"], ["idle", "deleting"]))
@@ -85,6 +96,23 @@ def draw(seed: int) -> list[Step]:
         if wait_ms := _vary(random, random.choice(waits_ms)):
             steps.append(Step("wait", {"for": wait_ms}))
             waited_ms += wait_ms
+    return steps
+
+
+def _draw_resharding(random: Random, layout: Layout) -> list[Step]:
+    operations = [name for name in RESHARDING_OPERATIONS if KINDS[name].applies(layout)]
+    faults = random.sample(RESHARDING_FAULTS, random.choice((1, 2, 4)))
+    forms = ",".join(random.sample(FORMS, random.choice((1, 2))))
+    modes = random.choice((["idle"], ["idle"], ["busy"], ["busy", "idle", "deleting"]))
+    steps, mode = [layout.step()], ""
+    for _ in range(random.choice((3, 4, 5, 7, 9))):
+        if (drawn := random.choice(modes)) != mode:
+            mode = drawn
+            steps.append(Step("workload", {"mode": mode, "forms": forms}))
+        step = _draw_step(random, random.choice(random.choice((operations, faults))), layout, False)
+        if "for" in KINDS[step.name].choices and step.name != "kill" and "for" not in step.arguments:
+            step = Step(step.name, {**step.arguments, "for": 4_000})  # A lasting fault stops every operation.
+        steps += [step, Step("wait", {"for": _vary(random, random.choice(RESHARDING_WAITS_MS))})]
     return steps
 
 

@@ -1,6 +1,7 @@
 """The table of steps. To add a fault or an operation, write its function here and add a row to `KINDS`.
 
-A function changes the cluster at once, or starts a `Disturbance`. No time passes in it, except in `wait`.
+A function changes the cluster at once, or starts a `Disturbance`. No time passes in it, except in `wait`
+and `keys`.
 Most steps take these arguments:
 
 - `on` and `shard` name a member, as in `Life.victim`.
@@ -23,6 +24,7 @@ from tests.sim.life.disturbances import NEVER, Disturbance, Effect
 from tests.sim.life.layout import Layout
 from tests.sim.life.life import Life
 from tests.sim.life.model import SHAPES
+from tests.sim.life.scattered import KEYS
 from tests.sim.life.script import Step
 from tests.sim.machines import CONTROL_PLANE, TAKEOVER_MS
 
@@ -31,6 +33,7 @@ EVICT_EVERY_MS: Final = 1_000
 ATTEMPTS_MAX: Final = 3
 # `observe` looks at the acknowledgments of this last period.
 OBSERVED_MS: Final = 2_000
+WAKE_POLL_MS: Final = 100
 
 
 # Faults of processes.
@@ -203,7 +206,34 @@ def save(life: Life, step: Step, victim: Placed) -> None:
         connection.send([[command]], lambda _: connection.close())
 
 
+def scale(life: Life, step: Step) -> None:
+    assert life.layout.reshards, "The step `scale` needs `cluster resharding=on`."
+    life.disturbances.begin(step, Disturbance(Effect.PLANNED), 0)
+    life.cluster.edit(shards=step.number("shards"))
+
+
+def hibernate(life: Life, step: Step) -> None:
+    """Set spec.hibernate for a time."""
+    pods = list(life.cluster.kubernetes.pods.values())
+    disturbance = _begin(life, step, _on_pods(Effect.HIBERNATION, pods))
+    life.cluster.edit(hibernate=True)
+
+    def wake() -> None:
+        if disturbance.ended_ms == NEVER:
+            life.world.after(WAKE_POLL_MS, wake)
+        elif not any(one.effect is Effect.HIBERNATION for one in life.disturbances.active()):
+            life.cluster.edit(hibernate=False)
+
+    wake()
+
+
 # The workload.
+
+
+def change_keys(life: Life, step: Step) -> None:
+    """`set` or `delete` the scattered keys, or with `every=2` half of them, and make the change durable."""
+    value = b"%d" % life.world.now_ms if step.word("do") == "set" else None
+    life.scattered.change(KEYS[:: step.number("every", 1)], value)
 
 
 def slow_write(life: Life, step: Step, victim: Placed) -> None:
@@ -384,6 +414,12 @@ KINDS: Final[dict[str, Kind]] = {
     ),
     "double-leader": Kind(double_leader),
     "repair": Kind(repair, weight=2, is_fault=False),
+    # Only the seeds that reshard draw the next three kinds.
+    "scale": Kind(scale, {"shards": (1, 2, 2, 3, 3, 4)}, 0, is_fault=False),
+    "hibernate": Kind(
+        hibernate, {"for": (1_000, 4_000, 4_000)}, 0, False, applies=lambda layout: layout.can_hibernate
+    ),
+    "keys": Kind(change_keys, {"do": ("delete", "delete", "set"), "every": (None, 2)}, 0, False, 300),
     "workload": Kind(workload, weight=0, is_fault=False),
     "wait": Kind(wait, weight=0, is_fault=False),
     "observe": Kind(observe, weight=0, is_fault=False),
@@ -393,6 +429,7 @@ KINDS: Final[dict[str, Kind]] = {
 def perform(life: Life, step: Step) -> None:
     """Run one step. A step whose victim does not exist does nothing."""
     kind = KINDS[step.name]
+    life.clients.follow_slots()
     life.audit.sample()
     if not kind.has_victim:
         kind.run(life, step)
