@@ -6,6 +6,9 @@ grows by `scale_up.py` or shrinks by `scale_down.py`. `last_step.py` checks the 
 The status stores the chosen size, and `with_autoscaled_size` merges that size into the spec. Other rules then
 handle the change like a user's edit. If a user, `kubectl scale` or an HPA changes `shards` or the memory
 limit, autoscaling restarts from the new size. A new shard count alone keeps the autoscaled memory limit.
+
+A blocked resharding never settles, and more capacity may be its remedy. The cluster then still grows, from
+the number of shards that it really has.
 """
 
 from collections.abc import Mapping
@@ -13,6 +16,7 @@ from dataclasses import replace
 from typing import Any, Final
 
 from redoubt_operator.model.actions import RecordEvent
+from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.conditions import Reconciling
 from redoubt_operator.model.observation import Observation, Unknown
 from redoubt_operator.model.slot_migrations import REBALANCE_PENDING
@@ -34,6 +38,7 @@ from redoubt_operator.resource.quantity import format_bytes
 from redoubt_operator.resource.spec import ClusterSpec, read_spec
 
 RESHARDING_REASONS: Final = ("SlotsMove", "ShardsChange")  # Of the condition Reconciling.
+RESHARDING_BLOCKERS: Final = (BlockerReason.NO_HEADROOM, BlockerReason.MOVE_FAILS)
 REBALANCE_TIMEOUT_S: Final = 300  # A rebalance that cannot be planned must not prevent growth.
 
 
@@ -87,12 +92,14 @@ def autoscale(asked: ClusterSpec, view: ClusterView, draft: Draft, now_s: float)
     load = load_of(view, changed_s, asked.monitor.interval_seconds)
     if load is None:
         return
-    now = Situation(asked, scaling, size, load, _target(asked, scaling, size, view), row, now_s)
+    is_blocked = _is_resharding_blocked(draft)
+    actual = replace(size, shards=len(view.shards)) if is_blocked else size
+    now = Situation(asked, scaling, actual, load, _target(asked, scaling, actual, view), row, now_s)
     # A cache evicts at the start of a scale-down, so the undoing does not wait for the rolling update.
     step = undoing_step(now) if load.rates_since_s >= changed_s else None
     if step is None:
         is_settled = load.is_complete and _is_settled(asked, size, view, draft)
-        if not is_settled or _has_stale_scrape(asked, size, view):
+        if not is_settled or _has_stale_scrape(asked, size, view, draft):
             return
         has_rates = not changed_s or load.rates_since_s >= max(changed_s, _settled_s(view))
         step = _next_step(now, draft, has_rates=has_rates)
@@ -100,6 +107,8 @@ def autoscale(asked: ClusterSpec, view: ClusterView, draft: Draft, now_s: float)
         _recommend(now, step)
     elif step is not None and not (step.trigger is Trigger.SURPLUS and view.is_window_closed):
         _apply(now, step, draft)
+        if step.size.shards == actual.shards:
+            row["shards"] = size.shards  # More memory may let a blocked scale-in proceed.
 
 
 def _next_step(now: Situation, draft: Draft, *, has_rates: bool) -> Step | None:
@@ -117,7 +126,7 @@ def _next_step(now: Situation, draft: Draft, *, has_rates: bool) -> Step | None:
     if growth.step is not None or growth.rebalance:
         end_window(now.row)
         return growth.step
-    return scale_down(now) if has_rates else None
+    return scale_down(now) if has_rates and not _is_resharding_blocked(draft) else None
 
 
 def _awaits_rebalance(row: dict[str, Any], view: ClusterView, draft: Draft, now_s: float) -> bool:
@@ -188,15 +197,19 @@ def _current_size(spec: ClusterSpec, row: Mapping[str, Any]) -> Size:
     return asked if scaling.mode is ScalingMode.RECOMMEND else within_bounds(scaling, size)
 
 
+def _is_resharding_blocked(draft: Draft) -> bool:
+    return any(one.reason in RESHARDING_BLOCKERS for one in draft.blockers)
+
+
 def _is_settled(spec: ClusterSpec, size: Size, view: ClusterView, draft: Draft) -> bool:
-    """Return whether the cluster has the chosen size and no change or repair is in progress."""
+    """Return whether no repair is in progress, and no change that will finish by itself."""
+    is_resharded = len(view.shards) == size.shards and not view.journal.unfinished
+    is_resharded = is_resharded and not any(shard.is_empty for shard in view.shards)
     return (
         not draft.busy
-        and len(view.shards) == size.shards
-        and not view.journal.unfinished
+        and (is_resharded or _is_resharding_blocked(draft))
         and all(
             shard.master is not None
-            and not shard.is_empty
             and len(shard.staying) == spec.members_per_shard
             and len(shard.healthy_replicas) == spec.replicas_per_shard
             and all(
@@ -208,10 +221,10 @@ def _is_settled(spec: ClusterSpec, size: Size, view: ClusterView, draft: Draft) 
     )
 
 
-def _has_stale_scrape(spec: ClusterSpec, size: Size, view: ClusterView) -> bool:
+def _has_stale_scrape(spec: ClusterSpec, size: Size, view: ClusterView, draft: Draft) -> bool:
     """Return whether a scrape predates the end of the last change. Its load would cause a second scale-up."""
     reconciling = previous_condition(view.seen, Reconciling.name)
-    if reconciling.get("reason") in RESHARDING_REASONS:
+    if reconciling.get("reason") in RESHARDING_REASONS and not _is_resharding_blocked(draft):
         return True
     settled_s = _settled_s(view)
     has_grown = size.memory_bytes > _spec_size(spec).memory_bytes

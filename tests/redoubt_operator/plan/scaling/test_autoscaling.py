@@ -11,6 +11,7 @@ from redoubt_operator.model.sample import Sample
 from redoubt_operator.plan.scaling.autoscaling import autoscaled_fields
 from redoubt_operator.resource.spec import InvalidSpec, read_spec
 from tests.marks import SLOW_MODULE
+from tests.redoubt_operator.views import blockers
 from tests.redoubt_operator.world import SMALL, World, running
 
 pytestmark = SLOW_MODULE
@@ -71,6 +72,33 @@ def test_a_cluster_that_fills_up_gets_more_memory_and_then_more_shards() -> None
     assert size(world) == (3, "1Gi"), "the limit is at its bound, so there are more shards"
     live(world, 900, 1500)
     assert len([host for host in world.hosts.values() if host.server.is_serving]) == 3
+
+
+def blocked_scale_in(autoscaling: dict[str, Any]) -> World:
+    """Return two shards that are 60% full, and that the user has scaled to one."""
+    limits = {"resources": {"limits": {"memory": "256Mi"}}}
+    world = running({"shards": 2, **limits, "autoscaling": {**autoscaling, "calmFor": "1m"}})
+    world.key_bytes = 170 * MIB // 200
+    world.edit(shards=1)
+    live(world, 300, 170)
+    assert "NoHeadroom" in blockers(world) and changes(world) == []
+    return world
+
+
+def test_a_blocked_scale_in_gets_memory_for_new_data_and_proceeds_when_the_data_fits() -> None:
+    world = blocked_scale_in({**MEMORY, "shards": {"min": 1, "max": 6}})
+    world.key_bytes = 250 * MIB // 200
+    live(world, 300, 250)
+    assert size(world) == (1, "384Mi") and "NoHeadroom" in blockers(world)
+    world.key_bytes = 150 * MIB // 200
+    live(world, 600, 150)
+    assert size(world)[0] == 1 and world.shard(1) == []
+
+
+def test_a_blocked_scale_in_grows_from_the_shards_that_exist() -> None:
+    world = blocked_scale_in({"shards": {"min": 1, "max": 6}})
+    live(world, 600, 250)
+    assert size(world) == (3, "256Mi") and len(changes(world)) == 1 and blockers(world) == {}
 
 
 def test_an_hour_of_a_filling_writer_never_fills_a_member_and_does_not_flap() -> None:
