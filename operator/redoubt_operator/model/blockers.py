@@ -278,8 +278,8 @@ class BlockerReason(DeclaredBlocker):
     )
     MOVE_WAITS = (
         BlockerType("MoveWaits", Priority.OPERATION, Stalls.NO, grace_s=5),
-        "A slot migration waits for a master, for replicas, for an open slot, or for the new shard at a "
-        "standby site.",
+        "A slot migration waits for a master, for replicas, for an open slot, for a cache to evict keys, or "
+        "for the new shard at a standby site.",
         "Wait, or raise `spec.shards` at the standby. The migration starts automatically.",
     )
     MOVE_FAILS = (

@@ -15,8 +15,9 @@ from redoubt_operator.model.conditions import ConfigApplied
 from redoubt_operator.model.names import member_host
 from redoubt_operator.model.observation import ConfigRefusal, Unknown
 from redoubt_operator.plan.config.container_limit import sized_for, with_sizes
-from redoubt_operator.plan.config.directive_values import is_applied
+from redoubt_operator.plan.config.directive_values import is_applied, size_bytes
 from redoubt_operator.plan.config.ignored_directives import ignored_directive
+from redoubt_operator.plan.config.leaving_cache import leaving_maxmemory
 from redoubt_operator.plan.config.original_values import values_to_restore
 from redoubt_operator.plan.core.conditions import CACHE_POLICIES, age_s, previous_condition
 from redoubt_operator.plan.core.draft import WAITING_S, Blocker, Draft, target
@@ -194,6 +195,8 @@ def _wanted(spec: ClusterSpec, view: ClusterView, server: Server) -> dict[str, s
         if has_target or (is_due and spec.memory.eviction_policy in CACHE_POLICIES):
             limit = min(limit, memory_limit_bytes(spec) or limit)
         wanted["maxmemory"] = str(maxmemory_for(spec, limit))
+    if (leaving := leaving_maxmemory(spec, view, server)) and "maxmemory" in wanted:
+        wanted["maxmemory"] = str(min(leaving, size_bytes(wanted["maxmemory"]) or leaving))
     return wanted
 
 

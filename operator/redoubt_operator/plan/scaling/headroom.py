@@ -2,7 +2,7 @@
 
 For each member of a target shard, the current usage plus the net incoming bytes must stay within `SHARE_MAX`
 of maxmemory, or else of the container limit. Without slot statistics, a server's memory counts as evenly
-spread over its slots. Under an allkeys eviction policy, everything fits, because a cache is meant to evict.
+spread over its slots. Under an allkeys eviction policy, everything fits (`leaving_cache.py`).
 """
 
 from collections.abc import Mapping

@@ -30,6 +30,7 @@ from redoubt_operator.model.slot_migrations import (
 )
 from redoubt_operator.model.slots import SLOTS, SlotRange, format_slots, slots_in
 from redoubt_operator.model.timestamps import rfc3339, seconds
+from redoubt_operator.plan.config.leaving_cache import why_too_full
 from redoubt_operator.plan.core.conditions import slots_served
 from redoubt_operator.plan.core.deletion_hints import unreachable_members_hint
 from redoubt_operator.plan.core.draft import SOON_S, WAITING_S, Blocker, Draft, target
@@ -251,7 +252,9 @@ def _why_not(spec: ClusterSpec, view: ClusterView, source: Shard, sink: Shard) -
             return f"Shard {shard.index} has no master, or its master is terminating."
         if open_slots(shard.master):
             return f"Pod {shard.master.pod.name} has slots left open by CLUSTER SETSLOT."
-    lacking = _replicas_lacking(spec, sink) or why_standbys_lack(view, sink)
+    lacking = (
+        _replicas_lacking(spec, sink) or why_standbys_lack(view, sink) or why_too_full(spec, view, source)
+    )
     if lacking:
         return lacking
     if source.is_leaving and not view.is_complete:
