@@ -1,4 +1,6 @@
-"""Fill a server with jobs until it refuses one, and then start a worker: `full_queues.py LIBRARY URL BYTES`.
+"""Fill a server with jobs until it refuses one, and then start a worker.
+
+    full_queues.py LIBRARY WORKER_URL PRODUCER_URL BYTES
 
 The producer keeps trying while the worker runs, so the server stays full. Only the clients' own environment
 has Celery and RQ.
@@ -10,7 +12,7 @@ from base64 import b64encode
 
 import redis
 
-LIBRARY, URL, JOB_BYTES = sys.argv[1], sys.argv[2], int(sys.argv[3])
+LIBRARY, URL, PRODUCER_URL, JOB_BYTES = *sys.argv[1:4], int(sys.argv[4])
 REFILLS = 10
 accepted, completed = [], []
 
@@ -45,23 +47,27 @@ def celery_queue():
         if len(completed) == len(accepted):
             state.should_stop = 0
 
-    return app.task(work).delay, lambda: app.Worker(pool="solo", quiet=True, redirect_stdouts=False).start()
+    task, producer = app.task(work), app.connection_for_write(PRODUCER_URL)
+    return (
+        lambda *arguments: task.apply_async(arguments, connection=producer),
+        lambda: app.Worker(pool="solo", quiet=True, redirect_stdouts=False).start(),
+    )
 
 
 def rq_queue():
     from rq import Queue, SimpleWorker
 
-    queue = Queue(connection=redis.from_url(URL))
+    producer, queue = Queue(connection=redis.from_url(PRODUCER_URL)), Queue(connection=redis.from_url(URL))
     sys.modules["jobs"] = sys.modules[__name__]  # RQ refuses functions of the main module.
     return (
         # A finished job that RQ keeps would free no memory.
-        lambda *arguments: queue.enqueue("jobs.work", *arguments, result_ttl=0),
+        lambda *arguments: producer.enqueue("jobs.work", *arguments, result_ttl=0),
         lambda: SimpleWorker([queue], connection=queue.connection).work(burst=True, logging_level="WARNING"),
     )
 
 
 def stream_queue():
-    client = redis.from_url(URL)
+    producer, client = redis.from_url(PRODUCER_URL), redis.from_url(URL)
 
     def consume():
         client.xgroup_create("jobs", "workers", 0)
@@ -70,7 +76,7 @@ def stream_queue():
                 work(int(fields[b"number"]), fields[b"payload"])
                 client.pipeline().xack("jobs", "workers", name).xdel("jobs", name).execute()
 
-    return lambda number, payload: client.xadd("jobs", {"number": number, "payload": payload}), consume
+    return lambda number, payload: producer.xadd("jobs", {"number": number, "payload": payload}), consume
 
 
 enqueue, run_worker = {"celery": celery_queue, "rq": rq_queue, "stream": stream_queue}[LIBRARY]()

@@ -42,6 +42,7 @@ ROUTED_BY_CURSOR: Final = 1 << 28  # the first argument is routed like a key, un
 POPS: Final = 1 << 29  # takes an element for the client, so a departed client must not run it late
 DRAINS: Final = 1 << 30  # DENYOOM, but a consumer needs it to free memory, so it may exceed maxmemory
 ENQUEUES: Final = 1 << 31  # adds to a queue, so it must leave the room above maxmemory to the consumers
+CONSUMES: Final = 1 << 32  # takes a job from a queue, which makes its client a worker (`clients.queue_roles`)
 
 FLAG_NAMES: Final = {
     WRITE: "write", READONLY: "readonly", DENYOOM: "denyoom", MODULE: "module", ADMIN: "admin",
@@ -56,7 +57,7 @@ FLAG_NAMES: Final = {
 def gates_of_flags(flags: int) -> int:
     """Return the server-wide gates that apply to a command with these flags."""
     gates = 0
-    if flags & DENYOOM:
+    if flags & (DENYOOM | CONSUMES):
         gates |= gate.GATE_MEMORY
     if flags & WRITE:
         gates |= gate.GATE_REPLICA | gate.GATE_MIN_REPLICAS | gate.GATE_DISK | gate.GATE_HELD

@@ -10,11 +10,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from redoubt.clients import audit, holds, pauses, permissions, redirects
+from redoubt.clients import audit, holds, pauses, permissions, queue_roles, redirects
 from redoubt.clients.transaction import end_transaction, reject_command
 from redoubt.command_table.declare import (
     ADMIN,
     BLOCKING,
+    CONSUMES,
     DENYOOM,
     DRAINS,
     ENQUEUES,
@@ -258,10 +259,10 @@ def admit_asking(ctx: Session, row: Row, argv: list[bytes]) -> Reply:
 
 def write_refusal(ctx: Session, row: Row, argv: list[bytes], gates: int, flags: int) -> ErrorReply | None:
     """Check the conditions that stop writes: maxmemory, disk errors, min-replicas and the replica role."""
-    if gates & GATE_MEMORY and flags & DENYOOM:
-        if flags & ENQUEUES and not ctx.state.maintenance.has_producers:
-            ctx.state.maintenance.has_producers = _extends_queue(ctx, row, argv)
-        if not ctx.state.maintenance.has_room() and not may_drain(ctx, row, argv, flags):
+    if gates & GATE_MEMORY:
+        if flags & CONSUMES:
+            queue_roles.note_consumer(ctx)
+        if flags & DENYOOM and not _has_room(ctx, row, argv, flags):
             return memory_refusal(ctx.state)
     if gates & GATE_OVERFULL:
         return ErrorReply(ctx.state.memory.refusal("the command").text)
@@ -275,19 +276,32 @@ def write_refusal(ctx: Session, row: Row, argv: list[bytes], gates: int, flags: 
     return None
 
 
-def may_drain(ctx: Session, row: Row, argv: list[bytes], flags: int) -> bool:
-    """Return whether a write may run although the dataset is full, because a consumer may need it.
+def _has_room(ctx: Session, row: Row, argv: list[bytes], flags: int) -> bool:
+    maintenance = ctx.state.maintenance
+    if flags & ENQUEUES and not maintenance.has_producers:
+        maintenance.has_producers = _extends_queue(ctx, row, argv)
+    has_room = maintenance.has_room() or may_drain(ctx, ctx, row, argv, flags)
+    if flags & ENQUEUES:
+        queue_roles.note_push(ctx, not has_room)
+    return has_room
 
-    Workers register, lock and record their jobs with ordinary writes, so only producers can be recognized.
+
+def may_drain(client: Session, ctx: Session, row: Row, argv: list[bytes], flags: int) -> bool:
+    """Return whether a write may run although the dataset is full, because a worker may need it.
+
+    All writes of a known worker have one limit. Otherwise some could take the room in which others put a job
+    back. `ctx` runs the write, and differs from `client` in a script.
     """
     maintenance = ctx.state.maintenance
     if flags & DRAINS:
         return maintenance.has_room_to_drain()
-    return not _extends_queue(ctx, row, argv) and maintenance.has_room_for_workers()
+    if maintenance.has_producers and queue_roles.is_worker(client):
+        return maintenance.has_room_for_workers(is_known=True)
+    return not _extends_queue(ctx, row, argv) and maintenance.has_room_for_workers(is_known=False)
 
 
 def _extends_queue(ctx: Session, row: Row, argv: list[bytes]) -> bool:
-    """Workers also push their results and replies, but to new keys."""
+    """A new worker also pushes its replies, but to new keys."""
     return row.flags & ENQUEUES != 0 and ctx.db.get(argv[1]) is not None
 
 

@@ -19,6 +19,7 @@ from redoubt.clients import (
     meters,
     monitors,
     pubsub,
+    queue_roles,
     tracking,
     user_limits,
     watches,
@@ -131,6 +132,7 @@ class ClientConnections(SessionOwner):
         state.replica_sessions.pop(link.session_id, None)
         set_share(link, 0, 0)
         user_limits.leave(link)
+        queue_roles.leave(link)
         holds.closed(link)
         watches.unwatch_all(link)
         pubsub.unsubscribe_all(state.pubsub, link)

@@ -31,6 +31,8 @@ class MaintenanceHook:
         self.is_expiring_locally = False
         # Whether a client has added to a queue since the dataset was last well below maxmemory.
         self.has_producers = False
+        # The open connections that have taken a job, by client (`redoubt.clients.queue_roles`).
+        self.consumer_counts: dict[bytes, int] = {}
         self.hit_ratio_curve = HitRatioCurve()
         self.growth = Growth()
         self.slot_load = SlotLoad()
@@ -47,8 +49,8 @@ class MaintenanceHook:
         """Return whether a command with the flag DRAINS may run although `has_room` is False."""
         return True
 
-    def has_room_for_workers(self) -> bool:
-        """Return whether a write that adds no job may run although `has_room` is False."""
+    def has_room_for_workers(self, is_known: bool) -> bool:
+        """Return whether a known or a possible worker may write although `has_room` is False."""
         return True
 
     def expire_fields(

@@ -55,11 +55,11 @@ DATABASES_PER_WRITE: Final = 32
 NEAR_SHARE: Final = 32
 # Writers have outrun expiry if the keys with a TTL grow by this fraction (1/N) while expiry is behind.
 OUTRUN_SHARE: Final = 8
-# Consumers may exceed maxmemory by this fraction (1/N), because a job takes memory before it frees its own.
+# Workers may exceed maxmemory by this fraction (1/N), because a job takes memory before it frees its own.
 DRAIN_SHARE: Final = 16
-# Their ordinary writes get less, because other clients can use up that part.
-WORKER_SHARE: Final = 20
-# Those writes can be lasting data, so they take less than half a margin of a replica's hard limit.
+# A new worker registers before it takes a job. Any other client can use up that room, so it is smaller.
+NEWCOMER_SHARE: Final = 20
+# The writes of both can be lasting data, so they take less than half a margin of a replica's hard limit.
 WORKER_SHARE_AT_HARD_LIMIT: Final = 100
 
 
@@ -160,8 +160,9 @@ class Maintenance(MaintenanceHook):
         is_near = self.evictor.counted_bytes() <= limit_bytes + limit_bytes // DRAIN_SHARE
         return is_near and self.state.memory.can_begin_unit()
 
-    def has_room_for_workers(self) -> bool:
-        limit_bytes = self.evictor.limit_bytes + self.evictor.limit_bytes // WORKER_SHARE
+    def has_room_for_workers(self, is_known: bool) -> bool:
+        limit_bytes = self.evictor.limit_bytes
+        limit_bytes += limit_bytes // (DRAIN_SHARE if is_known else NEWCOMER_SHARE)
         if lowered := self.state.memory.dataset_limit_bytes:
             limit_bytes = min(limit_bytes, lowered + lowered // WORKER_SHARE_AT_HARD_LIMIT)
         return self.has_producers and self.evictor.counted_bytes() <= limit_bytes and self.has_room_to_drain()

@@ -22,9 +22,10 @@ from collections.abc import Callable
 from typing import Final
 
 from redoubt.access.check import denial
-from redoubt.clients import holds, permissions, tracking
+from redoubt.clients import holds, permissions, queue_roles, tracking
 from redoubt.clients.permissions import IN_SCRIPT
 from redoubt.command_table.declare import (
+    CONSUMES,
     DENYOOM,
     MAY_REPLICATE,
     NOSCRIPT,
@@ -281,8 +282,10 @@ class ScriptEngine:
                 return DISK
             if gates & GATE_MIN_REPLICAS:
                 return NO_REPLICAS
+        if flags & CONSUMES:
+            queue_roles.note_consumer(run.caller)
         if run.is_out_of_memory and not run.has_written and not run.flags & FLAG_ALLOW_OOM:
-            if flags & DENYOOM and not may_drain(self.session(), row, argv, flags):
+            if flags & DENYOOM and not may_drain(run.caller, self.session(), row, argv, flags):
                 return memory_refusal(self.state)
             # As in Redis, a script that begins with a deletion may then write beyond maxmemory. Once such
             # scripts have filled the memory, each further one would be stopped halfway.

@@ -256,6 +256,8 @@ class Session(Link):
         self.buffers = BufferUse()
         self.account: Account = state.accounts.internal  # see redoubt.clients.user_limits
         self.search_account: Account | None = None  # pays for the query that another node has forwarded
+        self.queue_role = 0  # see redoubt.clients.queue_roles
+        self.consumer_name = b""
         self.client_class = CLASS_NORMAL
         self.is_replica = self.is_monitor = False
         self.transaction: Transaction | None = None

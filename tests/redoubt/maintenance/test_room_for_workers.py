@@ -1,6 +1,10 @@
 """A server that a queue has filled refuses more jobs, but leaves its workers a little room."""
 
+import itertools
+
 import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
 
 from redoubt.resp.replies import OK, ErrorReply
 from tests.redoubt.harness import Harness
@@ -8,12 +12,13 @@ from tests.redoubt.maintenance.test_governor import LIMIT, server
 
 MAXMEMORY = 4 << 20
 VALUE = b"v" * 2000
+NAMES = itertools.count()
 
 
 def fill(client, *words):
     """Return how many writes the server accepts. An empty word stands for a new name."""
     for count in range(10_000):
-        if is_refused(client, *(word or f"{words[0]}:{count}" for word in words), VALUE):
+        if is_refused(client, *(f"key:{next(NAMES)}" if word == "" else word for word in words), VALUE):
             return count
     raise AssertionError("the server never refused")
 
@@ -70,3 +75,66 @@ def test_workers_also_get_room_if_only_the_hard_limit_refuses_the_producers():
     harness.advance(200)
     fill(client, "RPUSH", "jobs")
     assert 0 < fill(client, "SET", "") * len(VALUE) <= LIMIT // 100
+
+
+WORKER, WEB = "127.0.0.2", "127.0.0.3"
+SCRIPT = ("EVAL", "return redis.call(unpack(ARGV))", 0)
+
+
+def full_server():
+    """Return a server whose queue and schedule have taken all the room that an unknown client gets."""
+    harness = Harness("--maxmemory", str(MAXMEMORY // 4))
+    harness.advance(200)
+    web = harness.connect(f"{WEB}:1")
+    fill(web, "LPUSH", "jobs")
+    fill(web, "SET", "")
+    return harness, web
+
+
+TAKES = [("RPOP", "jobs"), ("BRPOP", "jobs", 0), ("LMPOP", 1, "jobs", "RIGHT"), (*SCRIPT, "RPOP", "jobs")]
+RETURNS = [("LPUSH", "jobs"), ("XADD", "log", "*", "f"), ("SET", "retry"), (*SCRIPT, "RPUSH", "jobs")]
+OTHERS = [("LPUSH", "jobs"), ("SET", ""), ("ZADD", "", 0), (*SCRIPT, "SET", "")]
+
+
+@settings(max_examples=15, deadline=None)
+@given(st.lists(st.tuples(*map(st.sampled_from, (TAKES, OTHERS, RETURNS)), st.booleans()), max_size=30))
+def test_a_worker_can_put_back_each_job_whatever_other_clients_write(steps):
+    harness, web = full_server()
+    consumer = harness.connect(f"{WORKER}:1")
+    for number, (take, other, put_back, is_new_connection) in enumerate(steps):
+        assert consumer.ask(*take)
+        fill(web, *other)
+        publisher = harness.connect(f"{WORKER}:{number + 2}") if is_new_connection else consumer
+        assert not is_refused(publisher, *put_back, VALUE)
+        publisher.ask("DEL", "retry", "log")
+        if is_new_connection:
+            publisher.close()
+
+
+def test_a_client_is_a_worker_only_while_a_connection_that_took_a_job_is_open():
+    harness, web = full_server()
+    consumer, publisher = harness.connect(f"{WORKER}:1"), harness.connect(f"{WORKER}:2")
+    assert is_refused(publisher, "LPUSH", "jobs", "job")
+    consumer.ask("RPOP", "jobs")
+    assert not is_refused(publisher, "LPUSH", "jobs", "job") and is_refused(web, "LPUSH", "jobs", "job")
+    web.ask("ACL", "SETUSER", "other", "on", "nopass", "~*", "+@all")
+    neighbor = harness.connect(f"{WORKER}:3")
+    assert neighbor.ask("AUTH", "other", "x") == OK and is_refused(neighbor, "LPUSH", "jobs", "job")
+    consumer.close()
+    assert is_refused(publisher, "LPUSH", "jobs", "job")
+
+
+def test_a_refused_producer_stays_refused_when_a_worker_starts_beside_it():
+    harness, web = full_server()
+    harness.connect(f"{WEB}:2").ask("RPOP", "jobs")
+    assert is_refused(web, "LPUSH", "jobs", "job")
+    web.ask("RPOP", "jobs")
+    assert not is_refused(web, "LPUSH", "jobs", "job")
+
+
+def test_a_worker_that_only_adds_jobs_meets_one_limit_for_all_its_writes():
+    harness, _ = full_server()
+    worker = harness.connect(f"{WORKER}:1")
+    worker.ask("RPOP", "jobs")
+    assert 0 < fill(worker, "LPUSH", "jobs") * len(VALUE) <= MAXMEMORY // 4 // 16
+    assert is_refused(worker, "SET", "lock", 1)

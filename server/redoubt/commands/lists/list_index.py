@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Final
 from redoubt.clients.keyspace_events import EVENT_GENERIC, EVENT_LIST
 from redoubt.command_table.declare import (
     ACCESS,
+    CONSUMES,
     DELETE,
     DENYOOM,
     FAST,
@@ -212,7 +213,7 @@ def linsert(ctx: Session, argv: list[bytes]) -> Reply:
     "LREM",
     "key count element",
     group=LIST,
-    flags=WRITE,
+    flags=WRITE | CONSUMES,
     key_flags=RW | DELETE,
     memory=Memory.BOUNDED,
     since="1.0.0",

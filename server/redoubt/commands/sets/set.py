@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 from redoubt.clients.keyspace_events import EVENT_GENERIC, EVENT_SET
 from redoubt.command_table.declare import (
     ACCESS,
+    CONSUMES,
     DELETE,
     DENYOOM,
     FAST,
@@ -184,7 +185,7 @@ def smove(ctx: Session, argv: list[bytes]) -> Reply:
     "SPOP",
     "key [count]",
     group=SET,
-    flags=WRITE | FAST | POPS,
+    flags=WRITE | FAST | POPS | CONSUMES,
     key_flags=RW | ACCESS | DELETE,
     memory=Memory.BOUNDED,
     since="1.0.0",

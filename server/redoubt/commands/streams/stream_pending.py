@@ -14,6 +14,7 @@ from mypy_extensions import mypyc_attr
 
 from redoubt.command_table.declare import (
     ACCESS,
+    CONSUMES,
     DELETE,
     FAST,
     READONLY,
@@ -224,7 +225,7 @@ class ClaimOptions:
     "key group consumer min-idle-time id [id ...] [IDLE ms:integer]"
     " [TIME unix-time-milliseconds] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID lastid]",
     group=STREAM,
-    flags=WRITE | FAST,
+    flags=WRITE | FAST | CONSUMES,
     key_flags=RW | UPDATE,
     memory=Memory.ACCUMULATES,
     since="5.0.0",
@@ -264,7 +265,7 @@ def xclaim(ctx: Session, argv: list[bytes]) -> Reply:
     "XAUTOCLAIM",
     "key group consumer min-idle-time start:string [COUNT count] [JUSTID]",
     group=STREAM,
-    flags=WRITE | FAST,
+    flags=WRITE | FAST | CONSUMES,
     key_flags=RW | DELETE,
     memory=Memory.BOUNDED,
     since="6.2.0",

@@ -21,7 +21,17 @@ from mypy_extensions import mypyc_attr
 
 from redoubt.clients import key_waits
 from redoubt.clients.key_waits import KeyWaiter
-from redoubt.command_table.declare import ACCESS, BLOCKING, POPS, READONLY, RO, STREAM, WRITE, command
+from redoubt.command_table.declare import (
+    ACCESS,
+    BLOCKING,
+    CONSUMES,
+    POPS,
+    READONLY,
+    RO,
+    STREAM,
+    WRITE,
+    command,
+)
 from redoubt.command_table.memory_use import Memory
 from redoubt.commands.arguments import Arguments
 from redoubt.commands.reply_size import (
@@ -408,7 +418,7 @@ def xread(ctx: Session, argv: list[bytes]) -> Reply:
     "GROUP (group consumer) [COUNT count] [BLOCK milliseconds] [CLAIM min-idle-time:integer] [NOACK]"
     " STREAMS (key... id...)",
     group=STREAM,
-    flags=WRITE | BLOCKING | POPS,
+    flags=WRITE | BLOCKING | POPS | CONSUMES,
     key_flags=RO | ACCESS,
     memory=Memory.ACCUMULATES,
     since="5.0.0",
