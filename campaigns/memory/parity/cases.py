@@ -121,6 +121,7 @@ FIXED_CASES: Final = {
         "XREADGROUP GROUP group reader STREAMS $first >", Source(Kind.STREAM, 2000, 100, is_skewed=True), 0
     ),
     "delete-keys": _fixed("DEL $names", Source(Kind.KEYS, 600_000, 36), OVERFULL),
+    "clear-cache": _fixed("DEL $names", Source(Kind.KEYS, 600_000, 46), OVERFULL),
     "delete-fields": _fixed("HDEL $first $names", Source(Kind.HASH, 600_000, 36), OVERFULL),
     "delete-members": _fixed("ZREM $first $names", Source(Kind.SORTED_SET, 300_000, 100), OVERFULL),
     "acknowledge-all": _fixed(

@@ -4,7 +4,7 @@ Otherwise each element would be in memory three times: as an argument, in the va
 stream. Here, the arguments of one portion are freed before the next portion runs. No other command runs in
 between, and the portions are propagated as one transaction.
 
-The handlers of `redoubt.dispatch.request_memory.PORTIONED` call `run_in_portions`. Long removals only
+`redoubt.dispatch.request_memory` lists the commands that call `run_in_portions`. Other long removals only
 reclaim memory between their portions.
 """
 

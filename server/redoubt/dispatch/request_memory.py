@@ -38,6 +38,9 @@ MANY_ARGUMENTS: Final = 4096
 PORTIONED: Final = frozenset(
     ("geoadd", "hmset", "hset", "hsetex", "mset", "msetex", "msetnx", "sadd", "zadd")
 )
+# These removals also run in portions. The arguments that they free outweigh their copy in the stream.
+KEY_REMOVALS: Final = frozenset(("del", "unlink"))
+ELEMENT_REMOVALS: Final = frozenset(("hdel", "srem", "zrem"))
 # The most that such an index takes beside the names, per argument.
 INDEXED_EXCESS_BYTES: Final = 28
 # A portion holds whole elements of one, two or three arguments.
@@ -63,13 +66,17 @@ def make_room_for_request(ctx: Session) -> None:
         ctx.state.memory.fits_growth(_needed_bytes(ctx))
 
 
-def allows_portions(ctx: Session) -> bool:
-    """Return whether a write with many arguments can run in portions without any client noticing."""
+def allows_portions(ctx: Session, notifies_once: bool = True) -> bool:
+    """Return whether a write with many arguments can run in portions without any client noticing.
+
+    `notifies_once` is false for a command that has a keyspace notification for each argument anyway.
+    """
     state = ctx.state
     if len(state.monitors) > 0 or state.hot_keys is not None:  # These read the arguments afterwards.
         return False
     is_logged_whole = state.config.slowlog_entry_max_argc > PORTION_ARGUMENTS
-    return state.memory.limit_bytes > 0 and not is_logged_whole and not state.event_classes & _REPEATED_EVENTS
+    repeats_events = notifies_once and state.event_classes & _REPEATED_EVENTS != 0
+    return state.memory.limit_bytes > 0 and not is_logged_whole and not repeats_events
 
 
 def unit_bytes(ctx: Session, row: Row, argv: list[bytes]) -> int:
@@ -115,6 +122,9 @@ def _needed_bytes(ctx: Session) -> int:
 
 def _running_bytes(ctx: Session, row: Row, size_bytes: int, count: int, encoded_bytes: int) -> int:
     """Return the peak memory of a write beside its `count` arguments, which have this total size."""
+    is_removal = row.name in KEY_REMOVALS or row.name in ELEMENT_REMOVALS
+    if count >= MANY_ARGUMENTS and is_removal and allows_portions(ctx, row.name in ELEMENT_REMOVALS):
+        return 0
     is_compressing = ctx.db.compression.bytes_min != NEVER_BYTES
     if count >= MANY_ARGUMENTS and row.name in PORTIONED and allows_portions(ctx) and not is_compressing:
         return encoded_bytes + (count * INDEXED_EXCESS_BYTES if row.name in INDEXING else 0)

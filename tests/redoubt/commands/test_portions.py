@@ -2,7 +2,8 @@
 
 import pytest
 
-from redoubt.dispatch.request_memory import MANY_ARGUMENTS
+from redoubt.command_table.declare import TABLE
+from redoubt.dispatch.request_memory import MANY_ARGUMENTS, peak_bytes
 from redoubt.resp.replies import ErrorReply
 from tests.redoubt.harness import Harness
 from tests.redoubt.maintenance.test_governor import LEVELS, server
@@ -47,6 +48,36 @@ def test_a_write_in_portions_gives_the_same_reply_and_data_as_a_whole_write(head
     network.run(100)
     assert results[0] == results[1]
     assert digests(master) == digests(replica) == digests(whole)
+
+
+REMOVALS = [
+    ("HSET k", "{name} 1", "HDEL k"),
+    ("SADD k", "{name}", "SREM k"),
+    ("ZADD k", "1 {name}", "ZREM k"),
+    ("MSET", "{name} 1", "DEL"),
+    ("MSET", "{name} 1", "UNLINK"),
+]
+
+
+@pytest.mark.parametrize("surplus", [-2000, 2000])
+@pytest.mark.parametrize(("head", "element", "removal"), REMOVALS)
+def test_a_removal_in_portions_gives_the_same_reply_and_data(head, element, removal, surplus):
+    network, master, replica = pair(*LIMITED)
+    whole, results = Harness(), []
+    for client in (master.connect(), whole.connect()):
+        client.ask(*command(head, element, count=COUNT + surplus))
+        results.append(client.ask(*command(removal, "{name}")))
+    network.run(100)
+    assert results[0] == results[1] == COUNT - 9 + min(surplus, 0)
+    assert digests(master) == digests(replica) == digests(whole)
+
+
+@pytest.mark.parametrize("events", ["", "KEg"])
+def test_a_deletion_needs_no_room_beside_its_arguments_but_a_write_does(events):
+    harness = Harness(*LIMITED, "--notify-keyspace-events", events)
+    session = harness.connect().link
+    words = command("DEL", "{name}")
+    assert peak_bytes(session, TABLE[b"del"], words) == 0 < peak_bytes(session, TABLE[b"mset"], words)
 
 
 @pytest.mark.parametrize("listen", ["MONITOR", "SUBSCRIBE __keyspace@0__:k"])

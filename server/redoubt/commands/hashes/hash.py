@@ -178,6 +178,8 @@ def hsetnx(ctx: Session, argv: list[bytes]) -> Reply:
     summary="Remove fields of a hash.",
 )
 def hdel(ctx: Session, argv: list[bytes]) -> Reply:
+    if len(argv) >= MANY_ARGUMENTS and allows_portions(ctx):
+        return run_in_portions(ctx, hdel, argv, 2, len(argv))
     found = writable_hash(ctx, argv[1], argv, 2)
     return 0 if found is None else remove_fields(ctx, argv[1], found, argv[2:])
 

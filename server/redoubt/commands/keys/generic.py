@@ -37,10 +37,10 @@ from redoubt.commands.lookup import (
     read,
     read_no_touch,
 )
-from redoubt.commands.portions import reclaim_gaps
+from redoubt.commands.portions import reclaim_gaps, run_in_portions
 from redoubt.data.keyspace.field_expiry_index import index_field_expiry
 from redoubt.data.types.value import copy_of, size_of, type_name
-from redoubt.dispatch.request_memory import MANY_ARGUMENTS
+from redoubt.dispatch.request_memory import MANY_ARGUMENTS, allows_portions
 from redoubt.resp.replies import OK, CommandError, ErrorReply, Reply, SimpleString
 
 if TYPE_CHECKING:
@@ -65,6 +65,8 @@ _TYPE_REPLIES: Final[dict[bytes, SimpleString]] = {}
     tips=SUM_OF_SHARDS,
 )
 def del_(ctx: Session, argv: list[bytes]) -> Reply:
+    if len(argv) >= MANY_ARGUMENTS and allows_portions(ctx, notifies_once=False):
+        return run_in_portions(ctx, del_, argv, 1, len(argv))
     return _delete(ctx, argv, ctx.state.config.lazyfree_lazy_user_del)
 
 
@@ -81,6 +83,8 @@ def del_(ctx: Session, argv: list[bytes]) -> Reply:
     tips=SUM_OF_SHARDS,
 )
 def unlink(ctx: Session, argv: list[bytes]) -> Reply:
+    if len(argv) >= MANY_ARGUMENTS and allows_portions(ctx, notifies_once=False):
+        return run_in_portions(ctx, unlink, argv, 1, len(argv))
     return _delete(ctx, argv, True)
 
 

@@ -151,6 +151,8 @@ def sadd(ctx: Session, argv: list[bytes]) -> Reply:
     summary="Remove members of a set.",
 )
 def srem(ctx: Session, argv: list[bytes]) -> Reply:
+    if len(argv) >= MANY_ARGUMENTS and allows_portions(ctx):
+        return run_in_portions(ctx, srem, argv, 2, len(argv))
     found = writable_set(ctx, argv[1])
     return 0 if found is None else remove_members(ctx, argv[1], found, argv[2:])
 

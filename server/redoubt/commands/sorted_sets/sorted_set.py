@@ -290,6 +290,8 @@ def zincrby(ctx: Session, argv: list[bytes]) -> Reply:
     summary="Remove members of a sorted set.",
 )
 def zrem(ctx: Session, argv: list[bytes]) -> Reply:
+    if len(argv) >= MANY_ARGUMENTS and allows_portions(ctx):
+        return run_in_portions(ctx, zrem, argv, 2, len(argv))
     key = argv[1]
     found = writable_sorted_set(ctx, key)
     if found is None:
