@@ -96,6 +96,7 @@ class MessageHandler(BusHandler):
         cluster = self.cluster
         topology = cluster.topology
         sender.heard_ms = now_ms
+        sender.claims_slots = message.slots != 0 and not message.master_id
         sender.is_redoubt = message.is_redoubt
         sender.is_light = message.is_light
         sender.is_terminating = bool(message.mark_flags & messages.MARK_TERMINATING)

@@ -105,7 +105,9 @@ class Promises:
 
     def _check_writes_return(self, journal: Journal) -> None:
         faults = [one for one in self.disturbances.unsettled() if one.effect not in GENTLE]
-        if not faults or not self._has_current_copy(journal, faults):
+        # Of two masters, neither is a majority, so each needs a master in the other shard.
+        needed = self.clients.journals if self.cluster.shards == 2 else [journal]
+        if not faults or not all(self._has_current_copy(one, faults) for one in needed):
             return
         since_ms, is_via_service = self.disturbances.changed_ms, self.layout.topology == "Replicated"
         if self._operator_since_ms != NEVER and self.layout.tiebreaker == "on":

@@ -104,9 +104,13 @@ class ManualFailover:
     def is_master_serving(self, now_ms: int) -> bool:
         """Return whether this replica has just heard its master, and knows of no failure."""
         master = self.topology.myself.master
-        if master is None or master.is_failed or self.election.lease.excludes(master):
+        if master is None or master.is_failed or not self._may_serve(master):
             return False
         return self.election.voter.is_reachable(master, now_ms)
+
+    def _may_serve(self, master: ClusterNode) -> bool:
+        """A master that has restarted with an older nodes.conf answers PINGs, but claims no slots."""
+        return master.claims_slots and not self.election.lease.excludes(master)
 
     def take_over(self) -> None:
         """Take the slots under a new epoch without a vote (TAKEOVER)."""
@@ -135,8 +139,7 @@ class ManualFailover:
         master = self.topology.myself.master
         if master is None:
             return
-        is_serving = message.slots != 0 and not message.master_id and not self.election.lease.excludes(master)
-        if self._presumes_failure and is_serving:
+        if self._presumes_failure and self._may_serve(master):
             log.warning("Abandoning the forced failover, because the master serves again.")
             self.cancel()
             self.election.stop()  # Votes for the void order may still be on their way.
