@@ -249,11 +249,24 @@ class RemoveFile(Effect):
 
 
 class ReadFile(Effect):
-    """Pass a file to `job.chunk`, one chunk per event-loop iteration, then call `job.done`."""
+    """Pass a file to `job.chunk`, one chunk per event-loop iteration, then call `job.done`.
 
-    def __init__(self, job: FileJob, path: str) -> None:
+    With `needed_bytes`, the read may end after that many bytes.
+    """
+
+    def __init__(self, job: FileJob, path: str, needed_bytes: int = 0) -> None:
         self.job = job
         self.path = path
+        self.needed_bytes = needed_bytes
+
+
+class LinkFile(Effect):
+    """Give a file a second, durable name, unless that name exists, and call `job.done` immediately."""
+
+    def __init__(self, job: FileJob, path: str, link_path: str) -> None:
+        self.job = job
+        self.path = path
+        self.link_path = link_path
 
 
 class AppendFile(Effect):

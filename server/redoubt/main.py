@@ -36,7 +36,7 @@ from redoubt.runtime.system import limits, logfile
 from redoubt.runtime.system.audit_file import AuditFile
 from redoubt.runtime.system.cgroup import Cgroup
 from redoubt.runtime.system.config_source import find_files, read_text
-from redoubt.runtime.system.directory import follow_dir, warn_of_unused_aof
+from redoubt.runtime.system.directory import follow_dir
 from redoubt.runtime.system.file_locks import lock_files
 from redoubt.runtime.system.member_file import read_trust
 from redoubt.runtime.system.password_files import watch_password_files
@@ -144,7 +144,6 @@ def serve(config: Config, damage_path: str) -> int:
         log.warn("Cannot start, because %s. Exiting.", conflict)
         return 1
     remove_leftovers(config)
-    warn_of_unused_aof(config)
     limits.follow_maxclients(config)
     limits.warn_of_settings(config)
     watch_password_files(config)

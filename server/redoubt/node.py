@@ -93,6 +93,7 @@ from redoubt.shutdown import ABORTED, Shutdown
 from redoubt.sites import commands as site_commands  # noqa: F401
 from redoubt.sites import report as site_report  # noqa: F401
 from redoubt.sites.loader import start_sites
+from redoubt.startup.start import Start
 from redoubt.state.scheduler import Backlog, sooner
 from redoubt.state.server import ServerState, Session
 from redoubt.statistics.latency import LatencyMonitor
@@ -184,16 +185,12 @@ class Node(LifecycleHook):
     def start(self, nodes_conf: bytes, now_ms: int) -> None:
         """Start loading and listening. `nodes_conf` is the content of the cluster config file."""
         state = self.state
-        config = state.config
         state.now_ms = now_ms
         self.governor.follow_limit()
         # Loading blocks replication until the replication ID and offset on disk are known.
         state.set_gate(GATE_LOADING, True)
         state.replication.start(now_ms)
-        if config.appendonly == "yes":
-            self.log.load(now_ms)
-        else:
-            state.persistence.load(now_ms)
+        Start(self.log).begin()
         if state.config.cluster_enabled:
             state.cluster = create_cluster(state, nodes_conf, now_ms)
             state.cluster.start(now_ms)

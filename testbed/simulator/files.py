@@ -7,6 +7,7 @@ from redoubt.interfaces import (
     CloseFile,
     Effect,
     FindFiles,
+    LinkFile,
     RemoveFile,
     SaveFile,
     SyncFile,
@@ -35,6 +36,9 @@ def perform(host: Host, effect: Effect, now_ms: int) -> None:
         host.disk[effect.path] = host.drafts.pop(effect.path)
     elif isinstance(effect, AppendFile):
         host.disk[effect.path] = b"".join((host.disk.get(effect.path, b"")[: effect.at], *effect.chunks))
+    elif isinstance(effect, LinkFile):
+        if effect.path in host.disk:
+            host.disk.setdefault(effect.link_path, host.disk[effect.path])
     elif isinstance(effect, FindFiles):
         start = f"{effect.directory}/{effect.prefix}"
         for path in sorted(path for path in host.disk if path.startswith(start)):

@@ -22,6 +22,7 @@ from redoubt.interfaces import (
     FindFiles,
     ForkSave,
     Link,
+    LinkFile,
     OpenListener,
     ReadFile,
     RemoveFile,
@@ -44,9 +45,11 @@ READ_BYTES = 1000
 class Harness:
     """One node, its clock, its disk and its clients."""
 
-    def __init__(self, *words: str, files: dict[str, bytes] | None = None, seed: int = 1) -> None:
+    def __init__(
+        self, *words: str, files: dict[str, bytes] | None = None, seed: int = 1, start_ms: int = 0
+    ) -> None:
         """words: directives as on the command line, `--name value ...`."""
-        self.now_ms = START_MS
+        self.now_ms = start_ms or START_MS
         self.files: dict[str, bytes] = {} if files is None else files
         self.pieces: dict[str, bytes] = {}
         self.listening: set[int] = set()
@@ -150,6 +153,10 @@ class Harness:
             for at in range(0, len(data or b""), READ_BYTES):
                 effect.job.chunk((data or b"")[at : at + READ_BYTES], self.now_ms)
             effect.job.done("" if data is not None else "No such file or directory", self.now_ms)
+        elif isinstance(effect, LinkFile):
+            if effect.path in self.files and not self.disk_error:
+                self.files.setdefault(effect.link_path, self.files[effect.path])
+            effect.job.done(self.disk_error, self.now_ms)
         elif isinstance(effect, FindFiles):
             start = f"{effect.directory}/{effect.prefix}"
             for path in sorted(path for path in self.files if path.startswith(start)):

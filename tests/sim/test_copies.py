@@ -294,9 +294,12 @@ def test_a_standby_keeps_its_complete_copy_until_it_has_the_shard_that_was_added
     before = stage.served(us)
     stage.isolate(us)
     stage.wait(lambda: eu.sites["link"] == "Down", "eu notices the outage")
+    stage.client.ask(eu.masters()[0], "CLIENT", "KILL", "TYPE", "replica")  # The backlog stops growing.
     eu.edit(shards=2)
     stage.wait(lambda: len(eu.masters()) == 2 and eu.is_idle(), "eu scales out")
-    stage.write(size=200_000)
+    for _ in range(3):
+        stage.write(size=200_000)
+        stage.run(1_000)
     stage.heal()
     stage.run(UNEQUAL_MS)
     assert stage.served(us) == before and "SiteWaitingForShard" in us.blockers()
@@ -304,6 +307,21 @@ def test_a_standby_keeps_its_complete_copy_until_it_has_the_shard_that_was_added
     us.edit(shards=2)
     stage.settle()
     assert (stage.served(us), kept(us)) == (stage.acknowledged, [])
+
+
+def test_a_change_of_the_persistence_mode_during_hibernation_loads_the_newest_files():
+    stage = Audited(count=1, topology="Replicated", **AOF)
+    eu = stage.primary
+    for mode, appendonly in (("rdb", "no"), ("aof", "yes")):
+        eu.edit(hibernate=True)
+        stage.wait(lambda: not eu.kubernetes.pods, "the cluster hibernates")
+        eu.edit(persistence={"mode": mode})
+        stage.run(1_000)
+        eu.edit(hibernate=False)
+        stage.settle()
+        assert {one.config.appendonly for one in eu.states().values()} == {appendonly}
+        assert (stage.served(eu), eu.condition("DataLost")[0]) == (stage.acknowledged, "False")
+        stage.write()
 
 
 def test_a_standby_drops_the_shards_that_were_removed_during_an_outage():

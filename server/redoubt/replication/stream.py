@@ -348,7 +348,8 @@ class ReplicationStream:
                 (b"repl-id", (self.new_replid() if is_partial else self.replication.replid).encode()),
                 (b"repl-offset", b"%d" % self.replication.offset),
             ]
-        if fields and self.state.config.cluster_enabled:
+        # A start compares the history of a snapshot with the AOF.
+        if fields and (self.state.config.cluster_enabled or not is_for_log):
             fields.append((WRITTEN_FIELD, b"%d" % self.written_offset))
             ancestors = self.history() if is_partial else self.ancestors
             if ancestors.ends:

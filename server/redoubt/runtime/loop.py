@@ -35,6 +35,7 @@ from redoubt.interfaces import (
     ForkSave,
     KillFork,
     Link,
+    LinkFile,
     OpenListener,
     ReadFile,
     RemoveFile,
@@ -347,7 +348,9 @@ class Runtime(Reactor):
         elif isinstance(effect, KillFork):
             self.children.kill(effect.path)
         elif isinstance(effect, ReadFile):
-            self.spawn(self.files.read_file(effect.job, effect.path))
+            self.spawn(self.files.read_file(effect.job, effect.path, effect.needed_bytes))
+        elif isinstance(effect, LinkFile):
+            effect.job.done(disk.link(effect.path, effect.link_path), self.now_ms)
         elif isinstance(effect, AppendFile):
             self.files.append_file(effect)
         elif isinstance(effect, SyncFile):

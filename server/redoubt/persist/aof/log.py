@@ -23,7 +23,6 @@ from redoubt.hooks.persistence import AppendLogHook
 from redoubt.interfaces import AppendFile, CloseFile, FileJob, SaveFile
 from redoubt.persist.aof.files import OFF, ON, RETRY_MS, WAIT_REWRITE, AofFiles
 from redoubt.persist.aof.load import AofLoader
-from redoubt.persist.aof.manifest import Manifest
 from redoubt.persist.aof.rewrite import BaseFileWrite, Rewrite, Rewriter, begin_base
 from redoubt.persist.aof.writer import SYNC_PERIOD_MS, AofWriter, Creation
 from redoubt.persist.snapshot.forkless import drained
@@ -71,13 +70,15 @@ class AppendLog(AppendLogHook):
         self.loading.begin()
 
     def loaded(self, load: AofLoader, now_ms: int) -> None:
-        """Continue the loaded AOF in its last incremental file, or in a new file if it has none."""
+        """Continue the loaded AOF in its last incremental file or in a new file, if the AOF is enabled."""
         self.loading = None
         self.files.manifest = load.manifest
         self.files.size = self.files.base_size = load.total_bytes
         state = self.state
         state.persistence.loaded_from_aof(load.keys_loaded, now_ms)
         state.replication.restore(load.position(), now_ms)
+        if state.config.appendonly != "yes":
+            return  # The files stay the newest until a snapshot passes them.
         if load.increment is None:
             if load.base_cut_at >= 0 and self.files.manifest.base is not None:
                 job = BaseFileWrite(self.rewriter, "Error truncating the incomplete end of the AOF base file")
@@ -111,7 +112,7 @@ class AppendLog(AppendLogHook):
         """Start the AOF with a base file of the loaded dataset, before the first command is served."""
         if self.state.config.appendonly != "yes" or self.files.stage != OFF:
             return
-        self.files.manifest = Manifest(self.state.config.appendfilename)
+        self.files.manifest = self.files.manifest.successor()
         self.writer.begin_increment()
         assert self.writer.current is not None
         self.files.manifest.increments.append(self.writer.current)
@@ -280,13 +281,7 @@ class AppendLog(AppendLogHook):
         """Enable the AOF on a running server. The first base file replaces any existing files."""
         self.files.stage = WAIT_REWRITE
         self.files.data_directory = self.state.config.dir
-        old = self.files.manifest
-        self.files.manifest = Manifest(self.state.config.appendfilename)
-        self.files.manifest.history = [*old.increments, *old.history]
-        if old.base is not None:
-            self.files.manifest.history.append(old.base)
-        self.files.manifest.base_sequence = old.base_sequence
-        self.files.manifest.increment_sequence = old.increment_sequence
+        self.files.manifest = self.files.manifest.successor()
         self.needs_stream = True
         self.state.replication.aof_started()
         self.schedule()

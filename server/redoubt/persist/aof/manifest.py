@@ -78,6 +78,15 @@ class Manifest:
         if first not in self.increments:
             self.increments.append(first)
 
+    def successor(self) -> Manifest:
+        """Return the empty manifest of an AOF that replaces this AOF, and reuses none of its file names."""
+        successor = Manifest(self.file_name)
+        replaced = [*([] if self.base is None else [self.base]), *self.increments, *self.history]
+        successor.history = [ManifestEntry(entry.name, entry.sequence, HISTORY) for entry in replaced]
+        successor.base_sequence = self.base_sequence
+        successor.increment_sequence = self.increment_sequence
+        return successor
+
     def file_names(self) -> list[str]:
         """Return the files to load, in order."""
         base = [] if self.base is None else [self.base]

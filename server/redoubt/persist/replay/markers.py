@@ -34,7 +34,7 @@ _CATALOG_MARK: Final = b"redoubt-search:"
 CATALOG_FIELD: Final = b"redoubt-search"
 # The auxiliary RDB fields after the keys, with the images of search indexes.
 INDEX_IMAGE_FIELD: Final = b"redoubt-index"
-# The auxiliary RDB fields of a cluster node: the earlier streams of the data, and the end of its last write.
+# The auxiliary RDB fields with the earlier streams of the data, and the end of its last write.
 ANCESTORS_FIELD: Final = b"redoubt-ancestors"
 WRITTEN_FIELD: Final = b"redoubt-written"
 SITE_FIELD: Final = b"redoubt-site"

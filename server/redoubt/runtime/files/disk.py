@@ -73,6 +73,31 @@ def rename_durably(temporary: str, path: str) -> str:
     return ""
 
 
+def link(path: str, link_path: str) -> str:
+    """Give a file a second name, or else copy the file. Return the error text, or an empty string."""
+    try:
+        _make_directory(os.path.dirname(link_path))
+        try:
+            os.link(path, link_path)
+        except FileExistsError:
+            pass
+        except OSError:  # Some network file systems have no hard links.
+            if not os.path.exists(link_path):
+                with open(path, "rb") as file:
+                    replace(link_path, iter(lambda: file.read(READ_BYTES), b""), True, True)
+        sync_directory(link_path)
+    except OSError as error:
+        return error_text(error)
+    return ""
+
+
+def _make_directory(path: str) -> None:
+    if path and not os.path.isdir(path):
+        _make_directory(os.path.dirname(path))
+        os.mkdir(path)
+        sync_directory(path)
+
+
 def sync_directory(path: str) -> None:
     """Fsync the directory that contains `path`, which makes a rename durable."""
     directory = os.open(os.path.dirname(path) or ".", os.O_RDONLY)

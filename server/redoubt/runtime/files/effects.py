@@ -138,15 +138,17 @@ class FileEffects:
         if not is_temporary:
             self.thread.submit(disk.unlink_lazily(path))
 
-    async def read_file(self, job: FileJob, path: str) -> None:
+    async def read_file(self, job: FileJob, path: str, needed_bytes: int = 0) -> None:
         """Pass a file to its job, one chunk per event-loop iteration."""
         is_open = False
         try:
             with open(path, "rb") as file:
                 is_open = True
                 job.began(os.fstat(file.fileno()).st_size)
-                while data := file.read(disk.READ_BYTES):
+                while data := file.read(needed_bytes or disk.READ_BYTES):
                     job.chunk(data, self.reactor.begin_iteration())
+                    if needed_bytes:
+                        break
                     await asyncio.sleep(0)
         except Exception as fault:  # Otherwise the server would answer LOADING forever.
             job.done(_read_error(fault, path, is_open), self.reactor.begin_iteration())

@@ -9,14 +9,11 @@ or none if it exits before the next rewrite.
 
 from __future__ import annotations
 
-import logging
 import os
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from redoubt.config.config import Config
-
-log = logging.getLogger("redoubt")
 
 
 def follow_dir(config: Config) -> None:
@@ -34,15 +31,3 @@ def follow_dir(config: Config) -> None:
         return ""
 
     config.on_change("dir", apply)
-
-
-def warn_of_unused_aof(config: Config) -> None:
-    """Log a warning if the directory has an AOF that this start does not load."""
-    path = f"{config.dir}/{config.appenddirname}/{config.appendfilename}.manifest"
-    if config.appendonly == "no" and os.path.exists(path):
-        log.warning(
-            "Ignoring the AOF %s. To load its data, restart with appendonly yes, which discards all writes "
-            "that the AOF lacks. To replace the AOF with the current data instead, "
-            "run CONFIG SET appendonly yes.",
-            path,
-        )
