@@ -308,7 +308,8 @@ def setslot(ctx: Session, argv: list[bytes]) -> Reply:
     is_complete = topology.owners[slot] is topology.myself and slot not in topology.migrating
     ctx.state.replication.slots_changed(str(slot), is_complete)
     topology.version += 1
-    cluster.file.mark()
+    # Only IMPORTING keeps a restarted master from sweeping the keys that the source has already deleted.
+    cluster.file.mark(is_urgent=action == b"IMPORTING")
     cluster.settle(ctx.state.now_ms)
     return OK
 
