@@ -74,6 +74,7 @@ HOT: Final = (
     "commands/keys/expiry", "commands/keys/generic", "commands/lists/list", "commands/lua/script",
     "commands/probabilistic/bloom", "commands/probabilistic/hyperloglog", "commands/sets/set",
     "commands/sorted_sets/sorted_set", "commands/sorted_sets/sorted_set_blocking",
+    "commands/sorted_sets/sorted_set_pop",
     "commands/sorted_sets/sorted_set_range", "commands/streams/stream", "commands/streams/stream_arguments",
     "commands/streams/stream_group", "commands/streams/stream_pending", "commands/streams/stream_propagation",
     "commands/streams/stream_range", "commands/streams/stream_reading", "commands/streams/stream_trimming",

@@ -27,6 +27,7 @@ CONSUMER: Final = 3
 
 
 def is_worker(ctx: Session) -> bool:
+    """Return whether a connection may write into the room for workers."""
     if ctx.queue_role >= PRODUCER:
         return ctx.queue_role == CONSUMER
     return _client_of(ctx) in ctx.state.maintenance.consumer_counts

@@ -40,7 +40,13 @@ from redoubt.commands.administration import server
 from redoubt.commands.sets import set, set_algebra
 from redoubt.commands.administration import slowlog
 from redoubt.commands.keys import sort
-from redoubt.commands.sorted_sets import sorted_set, sorted_set_algebra, sorted_set_blocking, sorted_set_range
+from redoubt.commands.sorted_sets import (
+    sorted_set,
+    sorted_set_algebra,
+    sorted_set_blocking,
+    sorted_set_pop,
+    sorted_set_range,
+)
 from redoubt.commands.streams import (
     stream,
     stream_deletion,

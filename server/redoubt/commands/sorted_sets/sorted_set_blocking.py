@@ -24,7 +24,8 @@ from redoubt.command_table.declare import (
 )
 from redoubt.command_table.memory_use import Memory
 from redoubt.commands.arguments import Arguments
-from redoubt.commands.sorted_sets.sorted_set import mpop_from, pop_member, writable_sorted_set
+from redoubt.commands.sorted_sets.sorted_set import writable_sorted_set
+from redoubt.commands.sorted_sets.sorted_set_pop import mpop_from, pop_member
 from redoubt.commands.timeouts import deadline_of
 from redoubt.data.types.sorted_set import SortedSet
 from redoubt.resp.replies import NO_REPLY, NULL_ARRAY, Double, Reply
