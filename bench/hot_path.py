@@ -75,10 +75,11 @@ def start(options: argparse.Namespace, clock_us: Callable[[], int] = no_clock) -
     if has_limit:
         node.state.process = RunningProcess()
     node.start(b"", START_MS)
-    for effect in node.take_effects():
-        job = getattr(effect, "job", None)
-        if job is not None:
-            job.done("No such file or directory" if "Read" in type(effect).__name__ else "", START_MS)
+    while effects := node.take_effects():  # Each read of the start leads to the next.
+        for effect in effects:
+            job = getattr(effect, "job", None)
+            if job is not None:
+                job.done("No such file or directory" if "Read" in type(effect).__name__ else "", START_MS)
     return node
 
 
