@@ -57,8 +57,9 @@ NEAR_SHARE: Final = 32
 OUTRUN_SHARE: Final = 8
 # Workers may exceed maxmemory by this fraction (1/N), because a job takes memory before it frees its own.
 DRAIN_SHARE: Final = 16
-# A new worker registers before it takes a job. Any other client can use up that room, so it is smaller.
-NEWCOMER_SHARE: Final = 20
+# A new worker registers before it takes a job, and gets this fraction (1/N) of the workers' room. Any other
+# client can use up that part, so the rest must hold all jobs that the workers have taken at one time.
+NEWCOMER_SHARE: Final = 4
 # The writes of both can be lasting data, so they take less than half a margin of a replica's hard limit.
 WORKER_SHARE_AT_HARD_LIMIT: Final = 100
 
@@ -161,10 +162,10 @@ class Maintenance(MaintenanceHook):
         return is_near and self.state.memory.can_begin_unit()
 
     def has_room_for_workers(self, is_known: bool) -> bool:
-        limit_bytes = self.evictor.limit_bytes
-        limit_bytes += limit_bytes // (DRAIN_SHARE if is_known else NEWCOMER_SHARE)
+        parts = 1 if is_known else NEWCOMER_SHARE
+        limit_bytes = self.evictor.limit_bytes + self.evictor.limit_bytes // (DRAIN_SHARE * parts)
         if lowered := self.state.memory.dataset_limit_bytes:
-            limit_bytes = min(limit_bytes, lowered + lowered // WORKER_SHARE_AT_HARD_LIMIT)
+            limit_bytes = min(limit_bytes, lowered + lowered // (WORKER_SHARE_AT_HARD_LIMIT * parts))
         return self.has_producers and self.evictor.counted_bytes() <= limit_bytes and self.has_room_to_drain()
 
     def _is_nearly_full(self) -> bool:

@@ -43,7 +43,7 @@ def test_workers_write_up_to_a_bound_while_producers_are_refused(client, push):
     assert is_refused(client, *push, "job")
     script = ("EVAL", "return redis.call(unpack(ARGV))", 0)
     assert is_refused(client, *script, *push, "job") and client.ask(*script, "INCR", "done") == 1
-    assert 0 < fill(client, "SET", "") * len(VALUE) <= MAXMEMORY // 20
+    assert 0 < fill(client, "SET", "") * len(VALUE) <= MAXMEMORY // 64
     assert client.pipeline("MULTI", "DEL jobs", "EXEC")[-1] == [1]
 
 
@@ -67,14 +67,16 @@ def test_a_restarted_full_server_has_room_for_workers_only_if_it_has_a_queue(cli
     assert client.ask("SAVE") == OK
     restarted = Harness("--maxmemory", str(MAXMEMORY), files=client.harness.files)
     restarted.advance(1000)
-    assert (fill(restarted.connect(), "SETNX", "") > 50) == (write[0] != "SET")
+    assert (fill(restarted.connect(), "SETNX", "") * len(VALUE) > MAXMEMORY // 128) == (write[0] != "SET")
 
 
 def test_workers_also_get_room_if_only_the_hard_limit_refuses_the_producers():
     harness, _, client = server()
     harness.advance(200)
     fill(client, "RPUSH", "jobs")
-    assert 0 < fill(client, "SET", "") * len(VALUE) <= LIMIT // 100
+    assert 0 < fill(client, "SET", "") * len(VALUE) <= LIMIT // 400
+    client.ask("RPOP", "jobs")
+    assert LIMIT // 400 < fill(client, "SET", "") * len(VALUE) <= LIMIT // 100
 
 
 WORKER, WEB = "127.0.0.2", "127.0.0.3"
@@ -109,6 +111,19 @@ def test_a_worker_can_put_back_each_job_whatever_other_clients_write(steps):
         publisher.ask("DEL", "retry", "log")
         if is_new_connection:
             publisher.close()
+
+
+def test_workers_can_put_back_large_jobs_after_another_client_has_taken_the_freed_memory():
+    harness = Harness("--maxmemory", str(MAXMEMORY))
+    harness.advance(200)
+    web, worker, job = harness.connect(f"{WEB}:1"), harness.connect(f"{WORKER}:1"), bytes(MAXMEMORY // 128)
+    while not is_refused(web, "LPUSH", "jobs", job):
+        pass
+    for _ in range(3):
+        assert worker.ask("RPOP", "jobs", 4) == [job] * 4
+        while not is_refused(web, "SET", f"key:{next(NAMES)}", job):
+            pass
+        assert not any(is_refused(worker, "LPUSH", "jobs", job) for _ in range(4))
 
 
 def test_a_client_is_a_worker_only_while_a_connection_that_took_a_job_is_open():
