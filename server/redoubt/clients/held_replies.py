@@ -47,7 +47,8 @@ class HeldOutput:
         self.pieces = ctx.out.copy()
         self.write_offset = write_offset
         self.lease_offset = lease_offset
-        self.since_ms = ctx.state.now_ms
+        # Set by the next tick. The time of this iteration precedes the command, which may have taken long.
+        self.since_ms = 0
         self.size_bytes = 0
         for piece in self.pieces:
             self.size_bytes += len(piece)
@@ -89,10 +90,14 @@ class HeldReplies:
             if ready == len(queue) or (ready and not ctx.closes_after_flush):
                 self._send(ctx, queue, ready)
 
-    def close_older(self, since_ms: int) -> None:
-        """Disconnect the clients whose output has been held since this time or longer."""
+    def close_overdue(self, timeout_ms: int, now_ms: int) -> None:
+        """Disconnect the clients whose output has been held for this long."""
         for queue in list(self.queues.values()):
-            if queue[0].since_ms <= since_ms or queue[0].ctx.is_closed:
+            for output in reversed(queue):
+                if output.since_ms:
+                    break
+                output.since_ms = now_ms
+            if now_ms - queue[0].since_ms >= timeout_ms or queue[0].ctx.is_closed:
                 self.close(queue[0].ctx)
 
     def close(self, ctx: Session) -> None:

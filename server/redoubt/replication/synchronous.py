@@ -193,7 +193,7 @@ class Synchronous(SynchronousHook):
             if min([self.own_offset(self.is_durable()), *self.offsets.values()]) < offset:
                 self.probe()
         self.refresh()
-        self.held.close_older(now_ms - config.synchronous_timeout)
+        self.held.close_overdue(config.synchronous_timeout, now_ms)
 
     # Starting and stopping.
 
@@ -230,7 +230,7 @@ class Synchronous(SynchronousHook):
         if keeps_writes:
             self.commits.advance(self.replication.offset, self.replication.offset + 1)
         self.commits.sort_output()
-        self.held.close_older(state.now_ms)
+        self.held.close_overdue(0, state.now_ms)
         self.replication.unwatch(self.commits.pending)
         self.is_on = self.is_degraded = self._is_refusing = False
         self._read_blocker = self._write_blocker = ""
