@@ -62,6 +62,8 @@ class Audit:
         self._replicated: set[Write] = set()
         self._witnessed: set[Write] = set()
         self._destroyed: dict[Write, int] = {}  # with the time at which the last copy ended
+        self._ended: set[object] = set()  # The processes that a disturbance has ended.
+        self._last_replies: set[Write] = set()
         self._dropped: set[Write] = set()  # by the running process that had acknowledged them
         # By process: since when the operator has been able to query it, and when it last ran.
         self._observed_since_ms: dict[object, int] = {}
@@ -84,6 +86,7 @@ class Audit:
         for journal in self.journals:
             histories = [self.history_of(one.address, journal) for one in self.cluster.pods_of(journal.shard)]
             self._sample_dropped(journal)
+            self._sample_late_replies(journal)
             is_complete = len(histories) > self.layout.replicas
             for write in reversed(journal.acknowledged):
                 if write in self._witnessed or write.acknowledged_ms < self.world.now_ms - 2 * NOTICE_MS:
@@ -92,6 +95,13 @@ class Audit:
                     self._replicated.add(write)
                 if self.observed_ms(write) >= NOTICE_MS:
                     self._witnessed.add(write)
+
+    def _sample_late_replies(self, journal: Journal) -> None:
+        """After packet loss, a reply can arrive when its server has ended with the last copy."""
+        for process, last in journal.last_by_process.items():
+            if process in self._ended and last not in self._last_replies:
+                self._last_replies.add(last)
+                self.note_destruction()
 
     def _sample_dropped(self, journal: Journal) -> None:
         for placed in self.cluster.pods_of(journal.shard):
@@ -125,6 +135,7 @@ class Audit:
 
     def _note_exit(self, host: Host) -> None:
         if any(host.address in one.victims for one in self.disturbances.unsettled()):
+            self._ended.add(self.world.processes[host])
             self.world.after(0, self.note_destruction)  # The Pod's disk may end in the same event.
 
     def note_destruction(self) -> None:
