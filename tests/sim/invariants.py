@@ -49,6 +49,7 @@ class Invariants:
         self.successions = 0
         self._seen: dict[str, Seen] = {}
         self._watches_writers = False
+        self.prefix = ""  # Only the addresses with this prefix belong to the cluster.
 
     def watch_writers(self) -> None:
         """Also check for slots with two writers. Use this only if no fault leaves an old master frozen."""
@@ -66,7 +67,7 @@ class Invariants:
         """Check every process that ran during this event."""
         for address, host in self.world.turned.items():
             cluster = host.node.state.cluster if host.node is not None else None
-            if isinstance(cluster, Cluster):
+            if isinstance(cluster, Cluster) and address.startswith(self.prefix):
                 self._look_at(address, host, cluster)
                 if self._watches_writers:
                     self._one_writer(address, cluster)
@@ -76,7 +77,7 @@ class Invariants:
         if not slots:
             return
         for other, host in self.world.hosts.items():
-            if other == address or host.node is None or host.is_frozen:
+            if other == address or host.node is None or host.is_frozen or not other.startswith(self.prefix):
                 continue
             theirs = host.node.state.cluster
             if isinstance(theirs, Cluster) and slots & writable_slots(

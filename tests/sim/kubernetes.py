@@ -35,6 +35,7 @@ from redoubt_operator.plan.manifests.startup_config import startup_config
 from testbed.simulator.hosts import Host
 from testbed.simulator.world import World
 from tests.redoubt_operator.created import claim_of, patched, pod_of, with_uid
+from tests.redoubt_operator.size_model import SizeModel
 
 # The longest delays until a container restarts, and until the API reports a change.
 RESTART_MS_MAX: Final = 1_000
@@ -64,6 +65,8 @@ class Kubernetes:
         self.network = network  # The second byte of the Pod addresses.
         self.random = Random(world.random.getrandbits(64))
         self.pods: dict[str, Placed] = {}
+        # The manifests of the Pods that are no members. `job_pods.py` runs them.
+        self.jobs: dict[str, dict[str, Any]] = {}
         self.volumes: dict[str, tuple[Claim, dict[str, bytes]]] = {}
         self.objects: dict[tuple[str, str], Mapping[str, Any]] = {}
         self.auth: AuthSecret | None = None
@@ -204,6 +207,10 @@ class Kubernetes:
                 self.passwords = RecordSecret("1", "" if outlives else "uid-demo", record, start)
             case do.CreateClaim(manifest=manifest):
                 self._create_claim(manifest)
+            case do.CreatePod(manifest=manifest) if names.LABEL_SHARD not in manifest["metadata"]["labels"]:
+                self.jobs.setdefault(manifest["metadata"]["name"], dict(with_uid(manifest, "uid-job")))
+            case do.DeletePod(pod=name) if name in self.jobs:
+                del self.jobs[name]
             case do.CreatePod(manifest=manifest):
                 self._create_pod(manifest)
             case do.DeletePod(pod=name, uid=uid, grace_period_s=grace_s):
@@ -224,6 +231,10 @@ class Kubernetes:
                 if name in self.pods and self.pods[name].pod.uid == uid:
                     placed = self.pods[name]
                     placed.pod = replace(placed.pod, role_label=labels[names.LABEL_ROLE])
+            case do.AnnotatePod(pod=name, uid=uid) | do.ResizePod(pod=name, uid=uid):
+                if name in self.pods and self.pods[name].pod.uid == uid:
+                    placed, sizes = self.pods[name], SizeModel()
+                    placed.pod = sizes.grant(sizes.change(placed.pod, action, self.world.now_ms / 1000))
             case _:
                 assert isinstance(action, do.RecordEvent), action
                 self.events.append(action)

@@ -30,7 +30,8 @@ class Managed(Stage):
         self, seed: int, shards: int, replicas: int, world: World | None = None, **spec: Any
     ) -> None:
         super().__init__(seed, shards, world)
-        wanted = read_spec({**SMALL, "shards": shards, "replicasPerShard": replicas, **spec})
+        self.fields = {**SMALL, "shards": shards, "replicasPerShard": replicas, **spec}  # as at the creation
+        wanted = read_spec(self.fields)
         assert isinstance(wanted, ClusterSpec), wanted
         self.spec = wanted
         self.replicas = replicas

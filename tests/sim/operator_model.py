@@ -23,9 +23,10 @@ from redoubt.resp.replies import ErrorReply, Push, Reply, encode_command
 from redoubt_operator.act.server_steps import command_of, tolerated_errors
 from redoubt_operator.model import actions as do
 from redoubt_operator.model.actions import Action
+from redoubt_operator.model.names import restore_pod_name
 from redoubt_operator.model.observation import NOT_QUERIED, ClusterMeta, Member, Observation, Pod, Unknown
 from redoubt_operator.model.sites import SiteSecrets
-from redoubt_operator.observe import members
+from redoubt_operator.observe import members, projection
 from redoubt_operator.plan.planner import plan
 from redoubt_operator.resource import directives
 from redoubt_operator.resource.spec import ClusterSpec
@@ -40,7 +41,7 @@ ORDER_DEADLINE_MS: Final = 3_000
 HANDOVER_DEADLINE_MS: Final = 20_000
 LOOK_AGAIN_MS_MAX: Final = 5_000
 POLL_MS: Final = 5
-QUERIED: Final = ("synchronous-*", "append*", "site-*")
+QUERIED: Final[tuple[str, ...]] = ("synchronous-*", "append*", "site-*")
 
 # A simulated coroutine, which yields the milliseconds to sleep.
 Process = Generator[int, None, Any]
@@ -97,6 +98,7 @@ class OperatorModel:
         self.can_write_status = True
         self.is_stopped = False
         self.reads_migrations = False
+        self.queried = QUERIED  # The other directives count as applied.
         self.resync_ms = LOOK_AGAIN_MS_MAX
         self._pause_ms = 0
         self.reconciles = 0
@@ -183,11 +185,12 @@ class OperatorModel:
             if connection is not None:
                 questions = [connection.ask(["REDOUBT", "STATUS"]), connection.ask(["CLUSTER", "NODES"])]
                 if self.reads_migrations or self.spec.durability.is_synchronous or self.spec.sites:
-                    questions.append(connection.ask(["CONFIG", "GET", *QUERIED]))
+                    questions.append(connection.ask(["CONFIG", "GET", *self.queried]))
                     questions.append(connection.ask(["CLUSTER", "GETSLOTMIGRATIONS"]))
             asked.append((pod, questions))
         yield from self._await_replies(asked)
         now_s = self.world.now_ms / 1000
+        restore = kubernetes.jobs.get(restore_pod_name(self.meta.name))
         return Observation(
             meta=self.meta,
             lease_transitions=self.lease,
@@ -201,6 +204,7 @@ class OperatorModel:
             nodes=tuple(node for _, node in sorted(kubernetes.nodes.items())),
             members=tuple(self._member(pod, questions, now_s) for pod, questions in asked),
             status=status,
+            restore=None if restore is None else projection.job_pod(restore),
             stranded=kubernetes.stranded(),
             site_secrets=SiteSecrets(),
             user_secrets={one.password_secret_name: NOT_QUERIED for one in self.spec.users},

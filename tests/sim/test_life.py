@@ -5,6 +5,8 @@
 
 from __future__ import annotations
 
+from itertools import combinations, product
+
 import pytest
 
 from redoubt.resp.replies import encode_command
@@ -18,7 +20,17 @@ from tests.sim.life.clients import Clients
 from tests.sim.life.cluster import Cluster
 from tests.sim.life.layout import Layout, layout_of
 from tests.sim.life.model import SHAPES, Journal, Write
-from tests.sim.life.runs import FAULTS_MAX, RESHARDING_SEED_MIN, Outcome, draw, play, shrink, undrawn_pairs
+from tests.sim.life.runs import (
+    FAULTS_MAX,
+    RESHARDING_FAULTS,
+    RESHARDING_SEED_MIN,
+    SITE_SEED_MIN,
+    Outcome,
+    draw,
+    play,
+    shrink,
+    undrawn_pairs,
+)
 from tests.sim.life.script import Step, Violation, parse_step
 from tests.sim.life.steps import KINDS
 
@@ -27,7 +39,7 @@ PAIR = Layout(topology="Replicated", shards=1)
 LONG_RUN = range(3_000)
 
 
-@pytest.mark.parametrize("seed", [*range(1, 5), RESHARDING_SEED_MIN + 2, RESHARDING_SEED_MIN + 8])
+@pytest.mark.parametrize("seed", [*range(1, 5), *(RESHARDING_SEED_MIN + one for one in (2, 8, 13))])
 def test_a_random_life_passes_all_checks(seed: int) -> None:
     assert play(draw(seed)).violation is None
 
@@ -39,6 +51,19 @@ def test_the_long_run_draws_every_pair_of_steps_and_overlaps_seven_faults() -> N
     ]
     assert undrawn_pairs(drawn) == []
     assert max(sum(KINDS[name].is_fault for name in names) for names in periods) == FAULTS_MAX
+
+
+@pytest.mark.parametrize(
+    ("first", "operations"),
+    [
+        (RESHARDING_SEED_MIN, {"scale", "keys", "hibernate", "fill", "back-up", "restore", "evict-jobs"}),
+        (SITE_SEED_MIN, {"scale", "keys", "hibernate", "scale-site", "cut-sites"}),
+    ],
+)
+def test_the_long_run_draws_every_pair_of_operations_and_faults(first: int, operations: set[str]) -> None:
+    names = operations | set(RESHARDING_FAULTS)
+    drawn = [[one.name for one in draw(first + seed)] for seed in LONG_RUN]
+    assert set(product(names, repeat=2)) - {pair for one in drawn for pair in combinations(one, 2)} == set()
 
 
 def test_a_pair_with_a_repair_between_its_steps_is_not_drawn() -> None:

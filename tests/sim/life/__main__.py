@@ -19,7 +19,8 @@ from itertools import count, islice
 from pathlib import Path
 
 from testbed.simulator.hash_seed import pin_hash_seed
-from tests.sim.life.runs import DRAWN, draw, play, shrink, undrawn_pairs
+from tests.sim.life.runs import draw, play, shrink, undrawn_pairs
+from tests.sim.life.steps import KINDS
 from tests.sim.life.transcripts import replay, transcript_of
 
 PAIRS_SHOWN_MAX = 20
@@ -35,7 +36,7 @@ def main() -> None:
         "--with",
         dest="names",
         nargs="+",
-        choices=DRAWN,
+        choices=KINDS,
         metavar="STEP",
         help="Skip seeds without any of these steps.",
     )

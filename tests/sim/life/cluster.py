@@ -16,6 +16,7 @@ from redoubt_operator.model import actions as do
 from redoubt_operator.model import names
 from redoubt_operator.model.observation import CONNECTION_REFUSED, HostNode, Member, Observation, Pod, Unknown
 from redoubt_operator.observe.outages import Outages
+from redoubt_operator.resource.autoscaling import ShardBounds
 from redoubt_operator.resource.spec import ClusterSpec
 from testbed.simulator.sockets import SocketWorld
 from tests.sim.kubernetes import Kubernetes, Placed
@@ -24,6 +25,7 @@ from tests.sim.life.logs import log
 from tests.sim.machines import CONTROL_PLANE
 from tests.sim.managed import Managed
 from tests.sim.operator_model import LOOK_AGAIN_MS_MAX, OperatorModel, Process, Question
+from tests.sim.scrapes import Scrapes
 
 # The operator looks again this soon after it has acted, and doubles the delay while it keeps acting.
 AFTER_ACTING_MS: Final = 100
@@ -37,6 +39,9 @@ class Leader(OperatorModel):
         self.outdated_status: Mapping[str, Any] | None = None
         self._outages = Outages()
         self._has_acted = False
+        self._scrapes = Scrapes(world)
+        if spec.autoscaling is not None:
+            self.queried += ("maxmemory",)
 
     def _look(self) -> Generator[int, None, Observation]:
         if not self._has_acted:
@@ -48,6 +53,8 @@ class Leader(OperatorModel):
 
     def _member(self, pod: Pod, questions: list[Question], now_s: float) -> Member:
         member = super()._member(pod, questions, now_s)
+        if self.spec.autoscaling is not None and not isinstance(member.status, Unknown):
+            return replace(member, sample=self._scrapes.sample_of(pod))
         if questions or pod.ip not in self.world.hosts or not isinstance(member.status, Unknown):
             return member
         return replace(member, status=replace(member.status, reason=CONNECTION_REFUSED))
@@ -115,11 +122,22 @@ class Cluster(Managed):
     def edit(self, **fields: Any) -> None:
         """Change fields of the spec."""
         self.spec = replace(self.spec, **fields)
-        self.shards = self.spec.shards
         for leader in self.operators:
             leader.spec = self.spec
         self.kubernetes.changes += 1
         self._refresh()
+
+    def bound_shards(self, bounds: ShardBounds) -> None:
+        assert self.spec.autoscaling is not None
+        self.edit(autoscaling=replace(self.spec.autoscaling, shards=bounds))
+
+    def _refresh(self) -> None:
+        """Also follow the number of shards that the spec or the autoscaler asks for."""
+        row = self.kubernetes.status.get("autoscaling", {})
+        is_current = row.get("askedFor", "").startswith(f"{self.spec.shards} ")
+        if self.shards != (wanted := row["shards"] if is_current else self.spec.shards):
+            self.shards, self._changes = wanted, -1
+        super()._refresh()
 
     def condition(self, type_: str) -> Mapping[str, str]:
         return next(one for one in self.kubernetes.status["conditions"] if one["type"] == type_)

@@ -9,7 +9,7 @@ it as a cause of what the manual allows for its `Effect`.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from enum import Enum, auto
 from itertools import product
@@ -24,6 +24,7 @@ NEVER: Final = 1 << 62
 # Delayed packets and the last messages of an election arrive within this time.
 SETTLE_MS: Final = 3_000
 SLOW_FSYNC_MS: Final = 4_000
+STANDBY: Final = "standby"  # In a cut, this name stands for all machines of the standby site.
 
 
 class Effect(Enum):
@@ -81,6 +82,7 @@ class Disturbances:
         self._frozen: set[str] = set()
         self._held: set[Placed] = set()
         self._takeover_ms = 0  # When the next leader starts, or 0.
+        self.standby_addresses: Callable[[], list[str]] = list
         cluster.kubernetes.on_new_pod = self.enforce
 
     def active(self) -> list[Disturbance]:
@@ -159,7 +161,8 @@ class Disturbances:
 
     def _addresses(self, machines: set[str]) -> list[str]:
         """An operator's address is the name of its machine."""
-        return [*sorted(machines), *(one.address for one in self.cluster.pods_on(machines))]
+        remote = self.standby_addresses() if STANDBY in machines else []
+        return [*sorted(machines), *(one.address for one in self.cluster.pods_on(machines)), *remote]
 
     def _enforce_links(self, active: list[Disturbance]) -> None:
         cuts = {pair for one in active for pair in one.cuts}

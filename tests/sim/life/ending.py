@@ -2,7 +2,8 @@
 
 A cluster must recover without a person, apart from the cases in `hints.py`. Finally the members save and are
 killed, and the data must not change. A cluster that reshards then deletes keys, shrinks to one shard, and is
-killed again.
+killed again. The newest backup is restored and compared, and the schedule must still work.
+A standby site must have the same data, also after its promotion.
 """
 
 from __future__ import annotations
@@ -14,11 +15,14 @@ from typing import Final
 from redoubt.data.keyspace.digest import dataset_digest
 from redoubt.resp.replies import ErrorReply
 from tests.sim import linearizability, porcupine
+from tests.sim.life.audit import NOTICE_MS
+from tests.sim.life.backups import Backups
 from tests.sim.life.hints import follow_hints
 from tests.sim.life.life import SAMPLE_MS, Life
-from tests.sim.life.model import SHORT_TTL_MS, Journal
+from tests.sim.life.model import SHORT_TTL_MS, Journal, Write
 from tests.sim.life.scattered import PREFIX
 from tests.sim.life.script import Step, Violation
+from tests.sim.life.standby import Standby
 from tests.sim.life.steps import perform
 
 # The operator needs a minute to replace a replica without a link, and 40 s for the Pods of a deleted Node.
@@ -31,6 +35,8 @@ WRITE_MS_MAX: Final = 8_000
 def end(life: Life, uses_porcupine: bool = False) -> None:
     """Raise a `Violation` if a check fails. Print the losses into `life.output`."""
     perform(life, Step("repair"))
+    if life.standby is not None:
+        _match_shards(life, life.standby)
     _recover(life)
     _check_writable(life)
     histories = _compare(life)
@@ -46,12 +52,21 @@ def end(life: Life, uses_porcupine: bool = False) -> None:
     loss = life.cluster.condition("DataLost")
     life.output.append(f"acknowledged writes: {'some are lost' if any(lost.values()) else 'all are kept'}")
     life.output.append(f"DataLost: {loss['status']} ({loss['reason']})")
+    if life.standby is not None:
+        _await_standby(life, life.standby)
     _expose_damage(life, histories)
     if life.layout.reshards and life.cluster.shards > 1:
         perform(life, Step("keys", {"do": "delete", "every": 2}))
+        if life.layout.autoscaling != "off":
+            life.capacity.release()
         perform(life, Step("scale", {"shards": 1}))
         _check_unchanged(life, histories, "the last scale-in")
         _expose_damage(life, histories, saves=False)
+    if life.standby is not None:
+        _await_standby(life, life.standby)
+        _promote(life, life.standby)
+    if life.backups is not None:
+        _check_backups(life, life.backups, {write for writes in lost.values() for write in writes})
 
 
 def _reaches(life: Life, condition: Callable[[], bool], limit_ms: int) -> bool:
@@ -59,7 +74,7 @@ def _reaches(life: Life, condition: Callable[[], bool], limit_ms: int) -> bool:
     while not condition():
         if life.world.now_ms >= end_ms:
             return False
-        life.world.run(SAMPLE_MS)
+        life.run(SAMPLE_MS)
     return True
 
 
@@ -70,12 +85,14 @@ def _recover(life: Life) -> None:
         if life.world.now_ms > began_ms + PATIENCE_MS:
             follow_hints(life)
         is_calm = not life.disturbances.active() and life.disturbances.is_operator_working()
-        return is_calm and cluster.has_recovered()
+        return is_calm and cluster.has_recovered() and not life.capacity.unanswered_pressure()
 
     if not _reaches(life, has_recovered, RECOVERY_MS_MAX):
         status = cluster.kubernetes.status
         states = [(one["pod"], one["state"]) for shard in status["shards"] for one in shard["members"]]
         blockers = [(one["reason"], one["evidence"]) for one in cluster.blockers()]
+        if pressure := life.capacity.unanswered_pressure():
+            raise Violation("autoscaling", f"{pressure}, but the cluster does not grow: {blockers}")
         raise Violation("recovery", f"{status['message']} {states} {blockers} armed={cluster.is_armed()}")
 
 
@@ -167,3 +184,66 @@ def _check_unchanged(life: Life, histories: dict[Journal, bytes], cause: str) ->
             raise Violation("hidden damage", f"{cause} has changed the data of shard {journal.shard}")
     if cluster.holds("DataLost") and not was_lost and not life.world.steps_clocks:
         raise Violation("false alarm", f"{cause}: {cluster.condition('DataLost')['message']}")
+
+
+def _match_shards(life: Life, standby: Standby) -> None:
+    """Check what sites of unequal size report, and then let a person give the standby the primary's size."""
+    if standby.site.fields["shards"] == life.cluster.shards:
+        return
+    life.clients.set_workload("idle", [])
+    life.run(NOTICE_MS)
+    if not _reaches(life, lambda: not standby.is_linked() or standby.is_complete(), NOTICE_MS):
+        raise Violation("status", "SitesLinked is true without a lag, but the standby lacks data")
+    perform(life, Step("scale", {"shards": life.cluster.shards}))
+
+
+def _await_standby(life: Life, standby: Standby) -> None:
+    if not _reaches(life, lambda: standby.is_linked() and standby.is_complete(), RECOVERY_MS_MAX):
+        raise Violation("standby", f"the standby does not follow: {standby.describe()}")
+
+
+def _promote(life: Life, standby: Standby) -> None:
+    """Lose the link, and force a promotion. The new primary must have exactly the data of the old one."""
+    perform(life, Step("cut-sites"))
+    standby.force_promotion()
+    if not _reaches(life, standby.site.accepts_writes, RECOVERY_MS_MAX):
+        raise Violation("standby", f"the promotion does not finish: {standby.describe()}")
+    if not _reaches(life, standby.is_complete, WRITE_MS_MAX):
+        raise Violation("hidden damage", "the promoted standby differs from the former primary site")
+
+
+def _check_backups(life: Life, backups: Backups, lost: set[Write]) -> None:
+    """Restore the newest backup of the run, and then take one more backup."""
+    _finish_jobs(life, backups)
+    if stored := backups.restorable():
+        backups.restore("last", stored[-1])
+        _finish_jobs(life, backups)
+    if missing := sorted(backups.missing.keys() - lost, key=str):
+        raise Violation("backup", f"backup {backups.missing[missing[0]]} lacks {missing[0]}")
+    before = len(backups.completed)
+    perform(life, Step("back-up"))
+    if not _reaches(life, lambda: len(backups.completed) > before and backups.is_idle(), RECOVERY_MS_MAX):
+        raise Violation("backup", f"the schedule completes no backup: {_job_messages(backups)}")
+    # The newest unmarked backup may be older than the others.
+    if len(stored := backups.restorable()) > life.layout.backups + 1:
+        raise Violation("retention", f"the store still has the backups {stored}")
+
+
+def _finish_jobs(life: Life, backups: Backups) -> None:
+    """Wait for all jobs. A person corrects each failed restore once, and creates its cluster again."""
+
+    def have_ended() -> bool:
+        return all(one.phase == "Failed" for one in backups.unfinished_restores().values())
+
+    _reaches(life, have_ended, RECOVERY_MS_MAX)
+    for name, restored in backups.unfinished_restores().items():
+        if restored.phase == "Failed":
+            backups.restore(name, restored.backup)
+    if not _reaches(life, lambda: not backups.unfinished_restores() and backups.is_idle(), RECOVERY_MS_MAX):
+        raise Violation("backup", f"a job does not finish: {_job_messages(backups)}")
+
+
+def _job_messages(backups: Backups) -> list[str]:
+    restores = [one.kubernetes.status.get("restore", {}) for one in backups.unfinished_restores().values()]
+    statuses = [one.get("status", {}) for one in backups.namespace.backups.values()]
+    return [f"{one.get('reason')}: {one.get('message')}" for one in (*restores, *statuses)]

@@ -2,6 +2,7 @@
 
 - A synchronous shard without a proof needs the annotation that accepts a loss.
 - A shard whose only copies were on the local volumes of lost nodes needs those volumes retired.
+- A scale-in without headroom is withdrawn, but only after the autoscaler has answered all memory pressure.
 
 The audit judges the result, so a hint that destroys a last copy fails the run.
 """
@@ -31,6 +32,8 @@ def follow_hints(life: Life) -> None:
             for name in claims:
                 volumes[name] = (replace(volumes[name][0], is_retired=True), volumes[name][1])
             cluster.kubernetes.changes += 1
+        elif blocker["reason"] == "NoHeadroom" and not life.capacity.unanswered_pressure():
+            cluster.edit(shards=len(cluster.members))
         else:
             continue
         life.output.append(f"a person follows the hint of {blocker['reason']}")

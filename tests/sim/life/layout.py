@@ -5,6 +5,7 @@ An argument that is left out has the product's default, or the most common value
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import asdict, dataclass
 from random import Random
 from typing import Any, Final
@@ -12,6 +13,12 @@ from typing import Any, Final
 from tests.sim.life.script import Step
 
 KEYS_BY_DATASET: Final = {"tiny": 1, "ordinary": 16, "full": 64}
+SITES: Final = ("eu", "us")  # The primary site and the standby.
+NO_ADDRESS: Final = "10.9.9.9:6379"  # A site without Pods still needs an address in the spec.
+# The autoscaled Pods are tiny, so that a few megabytes fill them.
+MEMORY_BOUNDS: Final = {"min": "16Mi", "max": "32Mi"}
+PERCENT_OF_LIMIT: Final = 10
+MAXMEMORY_MAX: Final = (32 << 20) * PERCENT_OF_LIMIT // 100
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,6 +33,9 @@ class Layout:
     tiebreaker: str = "on"  # on, off, or mixed if one member runs a release without the tie-breaker
     dataset: str = "ordinary"  # A full dataset also brings the limits of `testbed.simulator.pods`.
     resharding: str = "off"  # With `on`, the number of shards may change, and more slots have keys.
+    autoscaling: str = "off"  # off, memory, shards or both. Needs `resharding=on`.
+    backups: int = 0  # The `keepLast` of a backup schedule, or 0 for no schedule. Needs `resharding=on`.
+    standby: int = 0  # The shards of a standby site, or 0 for no such site. Needs `resharding=on`.
     seed: int = 0
 
     @property
@@ -50,6 +60,15 @@ class Layout:
             spec["persistence"]["fsync"] = "always"
         if self.tiebreaker == "off":
             spec["failover"] = {"tieBreaker": False}
+        if self.autoscaling != "off":
+            bounds = {"memory": MEMORY_BOUNDS, "shards": {"min": 1, "max": 4}}
+            spec["autoscaling"] = {
+                name: one for name, one in bounds.items() if self.autoscaling in (name, "both")
+            }
+            spec["resources"] = {"limits": {"memory": MEMORY_BOUNDS["min"]}}
+            spec["memory"] = {"percentOfLimit": PERCENT_OF_LIMIT}
+        if self.standby:
+            spec["sites"] = sites_of({})
         if self.durability != "asynchronous":
             spec["durability"] = {
                 "mode": "Synchronous",
@@ -61,6 +80,12 @@ class Layout:
     def step(self) -> Step:
         defaults = asdict(Layout())
         return Step("cluster", {name: one for name, one in asdict(self).items() if one != defaults[name]})
+
+
+def sites_of(addresses: Mapping[str, list[str]]) -> dict[str, Any]:
+    """Return `spec.sites` of the primary site, with the known addresses of each site."""
+    members = [{"name": name, "addresses": addresses.get(name) or [NO_ADDRESS]} for name in SITES]
+    return {"self": SITES[0], "primary": SITES[0], "members": members, "passwordSecretName": "link"}
 
 
 def layout_of(step: Step) -> Layout:
@@ -81,6 +106,22 @@ def draw_resharding_layout(random: Random, seed: int) -> Layout:
         persistence="none" if volumes == "none" else choice(("rdb", "rdb", "aof")),
         dataset=choice(("tiny", "ordinary")),
         resharding="on",
+        autoscaling=choice(("off", "off", "off", "memory", "shards", "both")),
+        backups=choice((0, 0, 0, 1, 1, 2)),
+        seed=seed,
+    )
+
+
+def draw_site_layout(random: Random, seed: int) -> Layout:
+    """Draw a primary site that survives most faults by itself, and a standby that may have fewer shards."""
+    shards = random.choice((1, 2, 2, 3))
+    return Layout(
+        shards=shards,
+        volumes="network",
+        persistence="aof",
+        dataset="tiny",
+        resharding="on",
+        standby=random.choice((shards, shards, shards, 1)),
         seed=seed,
     )
 

@@ -5,11 +5,14 @@
 
 from __future__ import annotations
 
+from pathlib import Path
 from typing import Final
 
 from testbed.simulator.sockets import SocketWorld
 from tests.sim.kubernetes import Placed
 from tests.sim.life.audit import Audit
+from tests.sim.life.backups import ADVANCE_MS, Backups
+from tests.sim.life.capacity import Capacity
 from tests.sim.life.clients import Clients
 from tests.sim.life.cluster import Cluster
 from tests.sim.life.disturbances import Disturbances
@@ -17,6 +20,7 @@ from tests.sim.life.layout import KEYS_BY_DATASET, Layout
 from tests.sim.life.promises import Promises
 from tests.sim.life.scattered import KEYS, Scattered
 from tests.sim.life.script import Step
+from tests.sim.life.standby import Standby
 
 SAMPLE_MS: Final = 250
 FORM_MS_MAX: Final = 30_000
@@ -25,9 +29,9 @@ WARM_UP_MS: Final = 1_500
 
 
 class Life:
-    """A healthy cluster with its dataset, under a busy workload."""
+    """A healthy cluster with its dataset, under a busy workload. Backups go into the directory `claims`."""
 
-    def __init__(self, layout: Layout, world: SocketWorld) -> None:
+    def __init__(self, layout: Layout, world: SocketWorld, claims: Path) -> None:
         self.layout, self.world = layout, world
         self.cluster = cluster = Cluster(layout, world)
         self.disturbances = Disturbances(cluster)
@@ -36,11 +40,14 @@ class Life:
         self.promises = Promises(self.disturbances, self.clients, self.audit)
         self.clients.on_failure = self.promises.note_failure
         self.scattered = Scattered(self.clients, self.disturbances)
+        self.capacity = Capacity(cluster, self.scattered)
+        self.backups = Backups(self.scattered, claims) if layout.backups else None
+        self.standby = Standby(cluster, self.disturbances) if layout.standby else None
         self.last_victim: Placed | None = None
         # The lines that the current step prints into a transcript.
         self.output: list[str] = []
         world.run_until(lambda: cluster.holds("Ready") and cluster.is_armed(), FORM_MS_MAX, "Ready")
-        self.first_masters = [cluster.master_of(shard) for shard in range(cluster.shards)]
+        self.first_masters = [cluster.master_of(journal.shard) for journal in self.clients.journals]
         for journal in self.clients.journals:
             self.clients.load(journal, KEYS_BY_DATASET[layout.dataset])
         if layout.reshards:
@@ -50,6 +57,17 @@ class Life:
         self.clients.set_workload("busy", ["plain"])
         self._sample()
         world.run(WARM_UP_MS)
+        if self.standby is not None:
+            world.run_until(self.standby.has_data, FORM_MS_MAX, "the standby has data")
+
+    def run(self, duration_ms: int) -> None:
+        """Let time pass, also for the job Pods, which cannot run within an event."""
+        end_ms = self.world.now_ms + duration_ms
+        while self.backups is not None and self.world.now_ms < end_ms:
+            self.world.run(min(ADVANCE_MS, end_ms - self.world.now_ms))
+            self.backups.advance()
+        if self.backups is None:
+            self.world.run(duration_ms)
 
     def _downgrade(self, address: str) -> None:
         """Make a member act as an earlier release, which has no witnesses and does not report any."""
@@ -62,6 +80,8 @@ class Life:
         self.world.after(SAMPLE_MS, self._sample)
         self.clients.follow_pods()
         self.clients.follow_slots()
+        if self.standby is not None:
+            self.standby.refresh()
         self.audit.sample()
         self.disturbances.settle()
         self.promises.check()

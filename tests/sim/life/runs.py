@@ -10,13 +10,15 @@ import traceback
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from itertools import combinations, product
+from pathlib import Path
 from random import Random
+from tempfile import TemporaryDirectory
 from typing import Final
 
 from testbed.simulator.sockets import SocketWorld
 from tests.sim.life.clients import FORMS
 from tests.sim.life.ending import end
-from tests.sim.life.layout import Layout, draw_layout, draw_resharding_layout, layout_of
+from tests.sim.life.layout import Layout, draw_layout, draw_resharding_layout, draw_site_layout, layout_of
 from tests.sim.life.life import Life
 from tests.sim.life.logs import log, printed_log
 from tests.sim.life.script import DURATIONS, Step, Violation
@@ -48,15 +50,30 @@ STRIKES: Final = (
 )
 # The seeds from here on change the number of shards. Half of their steps are operations, and half are faults.
 RESHARDING_SEED_MIN: Final = 1_000_000
-RESHARDING_OPERATIONS: Final = ("scale", "scale", "scale", "keys", "keys", "hibernate")
+# The seeds from here on also have a standby site.
+SITE_SEED_MIN: Final = 2_000_000
+RESHARDING_OPERATIONS: Final = (
+    *("scale", "scale", "scale", "keys", "keys", "hibernate"),
+    *["fill"] * 5,
+    *["back-up"] * 6,
+    *("restore", "restore", "restore", "restore", "evict-jobs"),
+    *("cut-sites", "cut-sites", "scale-site", "scale-site"),
+)
 RESHARDING_FAULTS: Final = (
     *("kill", "kill", "kill", "power-off", "freeze", "isolate", "stall-disk"),
     *("delete-pod", "switch-over", "save", "stop-operator", "outdate-status"),
 )
+# `isolate` cuts a machine off from its own site, but not from the standby.
+SITE_FAULTS: Final = (*RESHARDING_FAULTS, *["isolate"] * 5)
 # A resharding of a small dataset takes one to three seconds.
 RESHARDING_WAITS_MS: Final = (300, 700, 1_000, 1_500, 2_500, 6_000, 6_000, 6_000, 6_000)
+# A restore and retention need an earlier backup, which a schedule usually has.
+EARLIER_BACKUP_SHARE: Final = 0.7
 # The arguments that shrinking tries to leave out.
-OPTIONAL: Final = ("dataset", "tiebreaker", "durability", "zones", "scope", "only", "at", "for")
+OPTIONAL: Final = (
+    *("dataset", "tiebreaker", "durability", "zones", "scope", "only", "at", "for"),
+    *("autoscaling", "backup", "as", "claim"),
+)
 DRAWN: Final = [name for name, kind in KINDS.items() if kind.weight]
 
 
@@ -73,6 +90,8 @@ class Outcome:
 def draw(seed: int) -> list[Step]:
     """Return the steps of a seed. The first one is `cluster`."""
     random = Random(f"life {seed}")
+    if seed >= SITE_SEED_MIN:
+        return _draw_resharding(random, draw_site_layout(random, seed))
     if seed >= RESHARDING_SEED_MIN:
         return _draw_resharding(random, draw_resharding_layout(random, seed))
     layout = draw_layout(random, seed)
@@ -101,10 +120,12 @@ def draw(seed: int) -> list[Step]:
 
 def _draw_resharding(random: Random, layout: Layout) -> list[Step]:
     operations = [name for name in RESHARDING_OPERATIONS if KINDS[name].applies(layout)]
-    faults = random.sample(RESHARDING_FAULTS, random.choice((1, 2, 4)))
+    faults = random.sample(SITE_FAULTS if layout.standby else RESHARDING_FAULTS, random.choice((1, 2, 4)))
     forms = ",".join(random.sample(FORMS, random.choice((1, 2))))
     modes = random.choice((["idle"], ["idle"], ["busy"], ["busy", "idle", "deleting"]))
     steps, mode = [layout.step()], ""
+    if layout.backups and random.random() < EARLIER_BACKUP_SHARE:
+        steps += [Step("back-up"), Step("wait", {"for": 3_000})]
     for _ in range(random.choice((3, 4, 5, 7, 9))):
         if (drawn := random.choice(modes)) != mode:
             mode = drawn
@@ -164,9 +185,13 @@ def _vary(random: Random, duration_ms: int) -> int:
 def play(steps: list[Step], uses_porcupine: bool = False) -> Outcome:
     """Run the steps and the ending."""
     layout, outcome = layout_of(steps[0]), Outcome([[]])
-    with SocketWorld(layout.seed, is_full=layout.dataset == "full") as world, printed_log(world):
+    with (
+        SocketWorld(layout.seed, is_full=layout.dataset == "full") as world,
+        printed_log(world),
+        TemporaryDirectory(prefix="redoubt-life-") as claims,
+    ):
         try:
-            life = Life(layout, world)
+            life = Life(layout, world, Path(claims))
             # A master without a proxy still has its lease, but no client can reach that master.
             if all(one.name != "stop-proxy" for one in steps):
                 life.cluster.invariants.watch_writers()

@@ -38,7 +38,7 @@ class Scattered:
         """Set or delete keys. The old values stay possible unless a healthy cluster has saved the new."""
         is_certain = self._is_calm()
         for key in keys:
-            self.values[key].add(value)
+            self.values.setdefault(key, {None}).add(value)
         for master in filter(None, map(self.cluster.master_of, range(len(self.cluster.members)))):
             own = [key for key in keys if self._master_of(key) == master]
             writes = [[b"DEL", key] if value is None else [b"SET", key, value] for key in own]
@@ -59,13 +59,13 @@ class Scattered:
             if value not in possible:
                 what = f"the {'saved' if value is None else 'deleted or replaced'} key {key.decode()}"
                 what += " is lost" if value is None else " has returned"
-                if not self._was_at_risk():
+                if not self.was_at_risk():
                     raise Violation("moved data", f"{what}, although no fault allows that")
                 if not self.cluster.holds("DataLost"):
                     raise Violation("unreported loss", f"DataLost is false, but {what}")
             self.values[key] = {value}
 
-    def _was_at_risk(self) -> bool:
+    def was_at_risk(self) -> bool:
         """Return whether a fault may have destroyed all storage of a shard."""
         volumes = self.cluster.layout.volumes
         is_ephemeral = volumes == "none" or (volumes == "local" and bool(self.cluster.removed))

@@ -1,7 +1,7 @@
 """The table of steps. To add a fault or an operation, write its function here and add a row to `KINDS`.
 
-A function changes the cluster at once, or starts a `Disturbance`. No time passes in it, except in `wait`
-and `keys`.
+A function changes the cluster at once, or starts a `Disturbance`. No time passes in it, except in `wait`,
+`keys` and `fill`.
 Most steps take these arguments:
 
 - `on` and `shard` name a member, as in `Life.victim`.
@@ -20,13 +20,15 @@ from typing import Any, Final
 from testbed.simulator.timed import POINTS
 from tests.sim.kubernetes import GRACE_MS, Placed
 from tests.sim.life.clients import Connection
-from tests.sim.life.disturbances import NEVER, Disturbance, Effect
+from tests.sim.life.disturbances import NEVER, STANDBY, Disturbance, Effect
 from tests.sim.life.layout import Layout
 from tests.sim.life.life import Life
 from tests.sim.life.model import SHAPES
+from tests.sim.life.namespace import STORE
 from tests.sim.life.scattered import KEYS
 from tests.sim.life.script import Step
 from tests.sim.machines import CONTROL_PLANE, TAKEOVER_MS
+from tests.sim.operator_model import META
 
 EVICT_EVERY_MS: Final = 1_000
 # The attempts of a slow write. redis-py repeats a command after a closed connection.
@@ -34,6 +36,8 @@ ATTEMPTS_MAX: Final = 3
 # `observe` looks at the acknowledgments of this last period.
 OBSERVED_MS: Final = 2_000
 WAKE_POLL_MS: Final = 100
+# The operator has scraped every member and has acted within this time.
+SCRAPE_MS: Final = 11_000
 
 
 # Faults of processes.
@@ -210,6 +214,20 @@ def scale(life: Life, step: Step) -> None:
     assert life.layout.reshards, "The step `scale` needs `cluster resharding=on`."
     life.disturbances.begin(step, Disturbance(Effect.PLANNED), 0)
     life.cluster.edit(shards=step.number("shards"))
+    if life.standby is not None:
+        life.standby.site.edit(shards=step.number("shards"))
+
+
+def scale_site(life: Life, step: Step) -> None:
+    """Change the shards of only the `primary` or the `standby` site."""
+    life.disturbances.begin(step, Disturbance(Effect.PLANNED), 0)
+    site = life.cluster if step.word("site") == "primary" else life.standby.site
+    site.edit(shards=step.number("shards"))
+
+
+def cut_sites(life: Life, step: Step) -> None:
+    cuts = {pair for one in life.cluster.zones for pair in ((one, STANDBY), (STANDBY, one))}
+    life.disturbances.begin(step, Disturbance(Effect.MILD, cuts=cuts))
 
 
 def hibernate(life: Life, step: Step) -> None:
@@ -227,6 +245,31 @@ def hibernate(life: Life, step: Step) -> None:
     wake()
 
 
+# Backups.
+
+
+def back_up(life: Life, step: Step) -> None:
+    """Let the schedule fire."""
+    life.backups.namespace.make_backup_due()
+
+
+def restore(life: Life, step: Step) -> None:
+    """Restore the newest or the `oldest` backup into a cluster with `shards`, if there is a backup.
+
+    With `as=copy`, the new cluster runs beside the original. Otherwise the new cluster takes the name and the
+    schedule of the original, which keeps running for the other checks.
+    With `claim=wrong` the restore fails, and with `takes` its Pod starts late.
+    """
+    if backups := life.backups.restorable():
+        backup = backups[0 if step.word("backup") == "oldest" else -1]
+        name, claim = step.word("as", META.name), step.word("claim", STORE)
+        life.backups.restore(name, backup, step.number("shards", 1), claim, step.number("takes"))
+
+
+def evict_jobs(life: Life, step: Step) -> None:
+    life.backups.evict_jobs()
+
+
 # The workload.
 
 
@@ -234,6 +277,12 @@ def change_keys(life: Life, step: Step) -> None:
     """`set` or `delete` the scattered keys, or with `every=2` half of them, and make the change durable."""
     value = b"%d" % life.world.now_ms if step.word("do") == "set" else None
     life.scattered.change(KEYS[:: step.number("every", 1)], value)
+
+
+def fill(life: Life, step: Step) -> None:
+    """Fill each master to `percent` of its maxmemory. The autoscaler may then change the cluster."""
+    life.disturbances.begin(step, Disturbance(Effect.PLANNED), SCRAPE_MS)
+    life.capacity.fill(step.number("percent"))
 
 
 def slow_write(life: Life, step: Step, victim: Placed) -> None:
@@ -268,7 +317,7 @@ def workload(life: Life, step: Step) -> None:
 
 
 def wait(life: Life, step: Step) -> None:
-    life.world.run(step.number("for"))
+    life.run(step.number("for"))
 
 
 def repair(life: Life, step: Step) -> None:
@@ -337,6 +386,14 @@ def _may_evict(life: Life, placed: Placed) -> bool:
     return budget is None or sum(map(life.cluster.is_ready, others)) >= budget["spec"]["minAvailable"]
 
 
+def _has_schedule(layout: Layout) -> bool:
+    return layout.backups > 0
+
+
+def _has_standby(layout: Layout) -> bool:
+    return layout.standby > 0
+
+
 # The table.
 
 Choices = Mapping[str, Sequence[str | int | None]]
@@ -364,6 +421,13 @@ LASTING: Final[Choices] = {"for": (None, None, None, None, 500, 2_000, 5_000, 9_
 MACHINES: Final[Choices] = {**ON, "scope": (None, None, "zone"), **LASTING}
 PODS: Final[Choices] = {**ON, "scope": (None, None, None, None, "shard", "all")}
 DIRECTION: Final[Choices] = {"only": (None, None, None, "in", "out")}
+RESTORES: Final[Choices] = {
+    "backup": (None, "oldest"),
+    "as": (None, None, "copy"),
+    "shards": (None, 2),
+    "claim": (None, None, "wrong"),
+    "takes": (None, 12_000),
+}
 
 KINDS: Final[dict[str, Kind]] = {
     "kill": Kind(kill, {**PODS, "for": (None, None, 1_500, 4_000, 9_000)}, 7),
@@ -414,12 +478,22 @@ KINDS: Final[dict[str, Kind]] = {
     ),
     "double-leader": Kind(double_leader),
     "repair": Kind(repair, weight=2, is_fault=False),
-    # Only the seeds that reshard draw the next three kinds.
+    # Only the seeds that reshard draw the kinds from here to `workload`.
     "scale": Kind(scale, {"shards": (1, 2, 2, 3, 3, 4)}, 0, is_fault=False),
     "hibernate": Kind(
         hibernate, {"for": (1_000, 4_000, 4_000)}, 0, False, applies=lambda layout: layout.can_hibernate
     ),
     "keys": Kind(change_keys, {"do": ("delete", "delete", "set"), "every": (None, 2)}, 0, False, 300),
+    "fill": Kind(
+        fill, {"percent": (55, 55, 88, 88)}, 0, False, applies=lambda layout: layout.autoscaling != "off"
+    ),
+    "back-up": Kind(back_up, {}, 0, False, applies=_has_schedule),
+    "restore": Kind(restore, RESTORES, 0, False, applies=_has_schedule),
+    "evict-jobs": Kind(evict_jobs, {}, 0, False, applies=_has_schedule),
+    "scale-site": Kind(
+        scale_site, {"site": ("primary", "standby"), "shards": (1, 2, 3)}, 0, False, applies=_has_standby
+    ),
+    "cut-sites": Kind(cut_sites, {"for": (2_000, 9_000, 20_000)}, 0, applies=_has_standby),
     "workload": Kind(workload, weight=0, is_fault=False),
     "wait": Kind(wait, weight=0, is_fault=False),
     "observe": Kind(observe, weight=0, is_fault=False),
