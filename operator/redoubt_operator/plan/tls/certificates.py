@@ -28,6 +28,7 @@ from redoubt_operator.plan.core.draft import UNHURRIED_S, WAITING_S, Blocker, Dr
 from redoubt_operator.plan.core.messages import named
 from redoubt_operator.plan.core.view import ClusterView
 from redoubt_operator.plan.tls.cert_manager import request_certificate
+from redoubt_operator.plan.tls.client_names import dropped_name
 from redoubt_operator.plan.tls.phases import phases_reached, written_phase
 from redoubt_operator.plan.tls.retained_ca import restore_retained_ca, update_retained_ca
 from redoubt_operator.resource.expose import external_dns_names
@@ -70,7 +71,10 @@ def reconcile_certificate(spec: ClusterSpec, view: ClusterView, draft: Draft, no
             f"Put a valid certificate into Secret {given} (see docs/how-to/tls.md), or change "
             "spec.tls.certificateSecretName."
         )
-        _reconcile_provided(given, view, certificates, kept, hint, draft, now_s)
+        if blocker := _lost_name(spec, view.seen, certificates, kept, now_s):
+            draft.block(blocker)
+        else:
+            _reconcile_provided(given, view, certificates, kept, hint, draft, now_s)
     elif (issuer := spec.tls.issuer_ref) is None:
         live = () if isinstance(view.seen.services, Unknown) else view.seen.services
         found = [one["metadata"]["name"] for one in live]
@@ -192,6 +196,22 @@ def _reconcile_provided(
         return
     is_old = mounted is not None and mounted.digest != given.digest
     _rotate(given, mounted, draft, now_s, is_signed=False, is_old=is_old)
+
+
+def _lost_name(
+    spec: ClusterSpec, seen: Observation, certificates: Certificates, kept: str, now_s: float
+) -> Blocker | None:
+    """Object to a certificate that would fail clients for which the current certificate still works."""
+    given, mounted = certificates.source, certificates.mounted
+    if given is None or mounted is None or given.fault(now_s) or mounted.fault(now_s):
+        return None
+    if not (host := dropped_name(spec, seen, mounted, given)):
+        return None
+    evidence = f"Secret {given.secret} has a certificate without the name {host}, which clients may verify."
+    hint = f"Issue the certificate with the name {host}."
+    if set(given.trusted_cas) == set(mounted.trusted_cas):  # Otherwise `_must_restore` undoes the deletion.
+        hint += f" If no client uses that name, delete Secret {mounted.secret} to accept the certificate."
+    return Blocker(BlockerReason.CERTIFICATE_UNUSABLE, f"{evidence} {kept}", hint)
 
 
 def _pod_that_needs_root(view: ClusterView) -> str:

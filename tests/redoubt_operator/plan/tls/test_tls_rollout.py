@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from redoubt_operator.model.actions import CreatePod, DeletePod, RecordEvent, StoreCertificate
@@ -139,6 +141,56 @@ def test_an_unusable_secret_is_reported_and_members_keep_their_certificate(what)
     )
     assert (world.certificates.secrets["demo-tls"], pod_uids(world)) == (kept, pods)
     assert (phases(world), world.condition("Ready")) == ({Phase.REQUIRES}, "True")
+
+
+HOST, PRIMARY = "demo.default.svc", "demo-primary.default.svc"
+
+
+def renewed(authority, *hosts):
+    """Return a world whose certificate had the names of two Services and of a former Service."""
+    world = World({**SMALL, "shards": 1, "tls": {"mode": "Required", "certificateSecretName": "web"}})
+    secrets = world.certificates.secrets
+    for signer, covered in (("theirs", ("demo", HOST, PRIMARY, "gone.default.svc")), (authority, hosts)):
+        world.certificates.write("web", signer, world.now_s)
+        secrets["web"] = replace(secrets["web"], dns_names=covered)
+        for _ in range(10):
+            world.reconcile()
+            world.step()
+            world.now_s += 100.0
+    return world
+
+
+def is_rotated(world):
+    return world.certificates.secrets["demo-tls"].digest == world.certificates.secrets["web"].digest
+
+
+@pytest.mark.parametrize(
+    ("authority", "hosts", "lost"),
+    [
+        ("theirs", (), HOST),
+        ("theirs", ("demo", HOST), PRIMARY),
+        ("theirs", (HOST, PRIMARY), "demo"),
+        ("theirs", ("demo", HOST, PRIMARY), ""),
+        ("theirs", ("demo", "*.default.svc"), ""),
+        ("other", (PRIMARY,), HOST),
+        ("other", ("demo",), ""),
+    ],
+)
+def test_a_certificate_must_keep_the_names_of_the_services(authority, hosts, lost):
+    world = renewed(authority, *hosts)
+    assert (is_rotated(world), world.condition("Stalled")) == (not lost, str(bool(lost)))
+    assert not lost or f"without the name {lost}," in blocker(world, "CertificateUnusable")
+
+
+@pytest.mark.parametrize("way", ["deletion", "expiry"])
+def test_a_certificate_with_fewer_names_is_accepted_in_place_of_none(way):
+    world = renewed("theirs", HOST)
+    if way == "deletion":
+        del world.certificates.secrets["demo-tls"]
+    else:
+        world.now_s = world.certificates.secrets["demo-tls"].not_after_s
+    world.reconcile()
+    assert is_rotated(world)
 
 
 def test_a_secret_that_the_operator_writes_cannot_be_given():
