@@ -3292,7 +3292,7 @@ spec:
                 description: The last valid spec as JSON, which stays in effect while `spec` is invalid.
               volumeSize:
                 type: string
-                description: Size of the smallest volume in use, or `0`.
+                description: Size of the smallest volume, or `0` until every member has a volume.
                 maxLength: 64
               lastWorkingSpec:
                 type: string
@@ -6761,7 +6761,7 @@ spec:
                 description: The last valid spec as JSON, which stays in effect while `spec` is invalid.
               volumeSize:
                 type: string
-                description: Size of the smallest volume in use, or `0`.
+                description: Size of the smallest volume, or `0` until every member has a volume.
                 maxLength: 64
               lastWorkingSpec:
                 type: string

@@ -1,6 +1,7 @@
 """Changes of memory, storage, quotas and TLS that cannot work do no harm, and their revert succeeds."""
 
 import json
+import os
 import time
 
 import pytest
@@ -9,13 +10,17 @@ from cryptography.x509 import ExtendedKeyUsage
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
 from devcluster.deployment import TIMEOUT_S
+from devcluster.faults import Fault
 from redoubt_operator.certificates.signing import sign_member_certificate
+from tests.charts.installation import resource
 from tests.e2e.conftest import pod_uids
 from tests.e2e.reverting import (
     REPLICATED,
     claims,
     fill,
     master,
+    plugin,
+    problems,
     settle,
     under_quota,
     wait_for_problem,
@@ -25,9 +30,16 @@ from tests.redoubt_operator.certificates.test_pem_variants import KEYS, VARIANTS
 
 pytestmark = [pytest.mark.cluster, pytest.mark.proof]
 
+RESTART = {"podTemplate": {"labels": {"team": "shop"}}}
+
 
 def stored(**storage):
     return REPLICATED | {"storage": {"size": "1Gi", **storage}}
+
+
+def prediction(deployment, spec):
+    manifest = resource(deployment.name, deployment.namespace, spec)
+    return plugin(deployment, "check", "-f", "-", manifest=manifest).stdout
 
 
 def test_less_memory_is_refused_for_data_and_evicts_in_a_cache(deployment):
@@ -41,6 +53,58 @@ def test_less_memory_is_refused_for_data_and_evicts_in_a_cache(deployment):
     assert (pod_uids(deployment), master(deployment).dbsize()) == (members, keys)
     settle(deployment, REPLICATED | with_limit("128Mi") | {"memory": {"evictionPolicy": "allkeys-lru"}})
     assert members.isdisjoint(pod_uids(deployment)) and keys / 3 < master(deployment).dbsize() < keys
+
+
+def test_a_limit_range_cannot_make_an_update_end_on_a_full_master(platform):
+    with under_quota(platform, {"pods": "10"}) as deployment:
+        spec = {"topology": "Replicated"}
+        settle(deployment, spec)
+        keys, first = fill(deployment, 90), deployment.master_of(0)["metadata"]["uid"]
+        limits = [{"type": "Container", "default": {"memory": "170Mi"}}]
+        manifest = {"apiVersion": "v1", "kind": "LimitRange", "metadata": {"name": "defaults"}}
+        platform.apply(manifest | {"spec": {"limits": limits}}, deployment.namespace)
+        spec |= RESTART
+        deployment.wait_until(
+            lambda: "memory limit of 170Mi" in prediction(deployment, spec), TIMEOUT_S, "check sees the data"
+        )
+        deployment.apply(**spec)
+        wait_for_problem(deployment, "memory limit of 170Mi")
+        assert deployment.master_of(0)["metadata"]["uid"] == first and master(deployment).set("key:0", "new")
+        settle(deployment, spec | with_limit("256Mi"))
+        assert master(deployment).set("key:0", "newer") and master(deployment).dbsize() == keys
+
+
+@pytest.mark.parametrize("mode", ["rdb", "aof"])
+def test_a_volume_that_is_too_small_is_reverted_or_corrected(deployment, needs, mode):
+    needs(Fault.FULL_DISK)
+
+    def sized(size):
+        return stored(size=size, className="devcluster-sized") | {"persistence": {"mode": mode}}
+
+    settle(deployment, REPLICATED)
+    with master(deployment) as client:
+        for number in range(480):
+            client.set(f"key:{number}", os.urandom(65536))  # A snapshot cannot compress these 30 MiB.
+    for remedy in (REPLICATED, sized("1Gi")):
+        deployment.apply(**sized("10Mi"))
+        wait_for_problem(deployment, "No space left")
+        assert "spec.storage.size" in problems(deployment) and master(deployment).set("key:0", "new")
+        assert "0 errors" in prediction(deployment, remedy)
+        settle(deployment, remedy)
+        deployment.wait_until(
+            lambda: all(one["status"]["capacity"]["storage"] == "1Gi" for one in claims(deployment)),
+            TIMEOUT_S,
+            "the small volume is gone",
+        )
+    assert master(deployment).save() and master(deployment).dbsize() == 480
+
+
+def test_a_volume_that_fits_only_the_compressed_data_is_accepted(deployment, needs):
+    needs(Fault.FULL_DISK)
+    settle(deployment, REPLICATED)
+    keys = fill(deployment, 30)
+    settle(deployment, stored(size="10Mi", className="devcluster-sized"))
+    assert master(deployment).save() and master(deployment).dbsize() == keys
 
 
 def test_a_wrong_class_is_corrected_at_creation_and_reverted_later(deployment):
@@ -93,6 +157,27 @@ def test_a_full_quota_replaces_each_member_once(platform):
         assert (len(seen), master(deployment).dbsize()) == (4, keys)
 
 
+def test_check_asks_the_quota_for_added_members_only(platform):
+    with under_quota(platform, {"limits.memory": "768Mi"}) as deployment:
+        settle(deployment, REPLICATED)
+        assert "0 errors" in prediction(deployment, REPLICATED | {"replicasPerShard": 2})
+        assert "no room for 2 more members" in prediction(deployment, REPLICATED | {"replicasPerShard": 3})
+        spec = REPLICATED | {"replicasPerShard": 2}
+        settle(deployment, spec)
+        assert "exceeded quota" in prediction(deployment, REPLICATED | {"replicasPerShard": 3})
+        assert "Effect: rolling update" in prediction(deployment, spec | RESTART)
+
+
+def test_a_second_disruption_budget_is_reported(deployment):
+    settle(deployment, REPLICATED)
+    kubectl, selector = deployment.platform.kubectl, f"--selector=redoubt.dev/cluster={deployment.name}"
+    kubectl("create", "pdb", "own", selector, "--max-unavailable=1")
+    deployment.apply(**REPLICATED | RESTART)
+    wait_for_problem(deployment, "Delete your own PodDisruptionBudget")
+    kubectl("delete", "pdb", "own")
+    settle(deployment, REPLICATED | RESTART)
+
+
 def test_a_rejected_pod_template_costs_no_member_without_surge(deployment):
     settle(deployment, REPLICATED)
     members = pod_uids(deployment)
@@ -127,8 +212,8 @@ def test_a_renewed_certificate_is_applied_only_when_the_members_have_loaded_it(d
     root = ca("root").public_bytes(Encoding.PEM)
     issuer_key = KEYS["issuer"].private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
 
-    def renew(issuer, variant):
-        hosts = [f"*.{deployment.name}-members.default.svc"]
+    def renew(issuer, variant, services=(f"{deployment.name}.default.svc",)):
+        hosts = [f"*.{deployment.name}-members.default.svc", *services]
         leaf, key = sign_member_certificate(issuer, issuer_key, "demo", hosts, time.time())
         files = {"tls.crt": leaf + issuer.public_bytes(Encoding.PEM), "tls.key": key, "ca.crt": root}
         deployment.write_secret(
@@ -145,6 +230,8 @@ def test_a_renewed_certificate_is_applied_only_when_the_members_have_loaded_it(d
     first = loaded()
     renew(ca("issuer", ExtendedKeyUsage([ExtendedKeyUsageOID.SERVER_AUTH])), "CR")
     wait_for_problem(deployment, "CertificateUnusable")
+    renew(ca("issuer"), "CR", services=())
+    wait_for_problem(deployment, f"without the name {deployment.name}.default.svc")
     renew(ca("issuer"), "no final line break")
     deployment.wait_until(
         lambda: deployment.tls_applied() == "CertificateNotLoaded" or first.isdisjoint(loaded()),

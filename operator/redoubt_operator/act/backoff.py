@@ -17,6 +17,7 @@ from typing import Final
 from redoubt_operator.kube.errors import ApiError
 from redoubt_operator.model.actions import Action
 from redoubt_operator.model.observation import ApiRefusal, ClusterMeta
+from redoubt_operator.plan.owned.api_errors import SECOND_BUDGET
 
 PAUSE_FIRST_S: Final = 1.0
 PAUSE_MAX_S: Final = 30.0  # Pods appear within this time after a quota is raised.
@@ -69,7 +70,7 @@ class RefusalBackoff:
 def is_refusal(error: ApiError) -> bool:
     """Return whether the API server would refuse the same request again."""
     is_refused = 400 <= error.status < 500 and error.status not in TRANSIENT_STATUSES
-    return is_refused or any(words in error.api_message for words in WEBHOOKS)
+    return is_refused or any(words in error.api_message for words in (*WEBHOOKS, SECOND_BUDGET))
 
 
 def _request(action: Action) -> Action:

@@ -33,6 +33,7 @@ from redoubt_operator.model.actions import (
     SetConfig,
     SetConfigEpoch,
 )
+from redoubt_operator.model.file_actions import SaveSnapshot
 from redoubt_operator.model.names import (
     PORT_CLIENT,
 )
@@ -188,6 +189,8 @@ def command_of(action: ServerAction) -> list[str | int]:
             return ["CLUSTER", "MEET", action.ip, action.port, action.bus_port]
         case DiscardFile():
             return ["REDOUBT", "DISCARD", action.file]
+        case SaveSnapshot():
+            return ["REDOUBT", "SAVE"]
         case Forget():
             return ["CLUSTER", "FORGET", action.node_id]
         case ForceFailover():

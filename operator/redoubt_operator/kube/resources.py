@@ -62,6 +62,7 @@ CLAIMS: Final = Resource("v1", "PersistentVolumeClaim", "persistentvolumeclaims"
 SERVICES: Final = Resource("v1", "Service", "services")
 CONFIG_MAPS: Final = Resource("v1", "ConfigMap", "configmaps")
 LIMIT_RANGES: Final = Resource("v1", "LimitRange", "limitranges")
+QUOTAS: Final = Resource("v1", "ResourceQuota", "resourcequotas")
 SECRETS: Final = Resource("v1", "Secret", "secrets")
 NODES: Final = Resource("v1", "Node", "nodes")
 NODE_CLAIMS: Final = Resource("karpenter.sh/v1", "NodeClaim", "nodeclaims")

@@ -10,6 +10,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, Literal, TypeAlias
 
+from redoubt_operator.model.action_target import ActionTarget as ActionTarget
 from redoubt_operator.model.certificate_actions import (
     RestoreCa,
     RestoreCertificate,
@@ -18,20 +19,12 @@ from redoubt_operator.model.certificate_actions import (
     StoreCertificate,
 )
 from redoubt_operator.model.connection import Connection
+from redoubt_operator.model.file_actions import DiscardFile as DiscardFile
+from redoubt_operator.model.file_actions import SaveSnapshot
 from redoubt_operator.model.observation import Manifest
 from redoubt_operator.model.password_record import PasswordRecord
 from redoubt_operator.model.slots import SlotRange
 from redoubt_operator.model.user_requests import UserReport
-
-
-@dataclass(frozen=True, slots=True)
-class ActionTarget:
-    """The server in a Pod. The executor does not act if the IP address now belongs to another Pod."""
-
-    pod: str
-    uid: str
-    ip: str
-
 
 # --- Kubernetes objects -----------------------------------------------------------------------------------
 
@@ -333,16 +326,6 @@ class Forget:
 
 
 @dataclass(frozen=True, slots=True)
-class DiscardFile:
-    """REDOUBT DISCARD of a diverged file whose retention period has ended."""
-
-    target: ActionTarget
-    file: str
-    because: str
-    shard: int | None = None
-
-
-@dataclass(frozen=True, slots=True)
 class ForceFailover:
     """REDOUBT FAILOVER on a synced replica whose master is known to be dead. Needs a majority of votes.
 
@@ -536,6 +519,7 @@ ServerAction: TypeAlias = (
     | Meet
     | Forget
     | DiscardFile
+    | SaveSnapshot
     | ForceFailover
     | MigrateSlots
     | CancelMoves

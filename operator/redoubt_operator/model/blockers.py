@@ -86,7 +86,8 @@ class BlockerReason(DeclaredBlocker):
     )
     REQUEST_REFUSED = (
         BlockerType("RequestRefused", Priority.SETUP, Stalls.YES),
-        "A quota, Pod Security, LimitRange, webhook, StorageClass or RBAC rule rejects an object.",
+        "A quota, Pod Security, LimitRange, webhook, StorageClass or RBAC rule rejects an object, or a "
+        "second PodDisruptionBudget prevents an eviction.",
         "Fix the cause that the evidence quotes from the API server.",
     )
     NAME_TAKEN = (
@@ -213,7 +214,7 @@ class BlockerReason(DeclaredBlocker):
 
     VOLUME_DELETED = (
         BlockerType("VolumeDeleted", Priority.OPERATION, Stalls.NO),
-        "A user has deleted a claim that a Pod still uses.",
+        "A claim that a Pod still uses is deleted, by a user or because the new volume was too small.",
         "Do not delete the Pod. A rolling update moves the data to a new volume.",
     )
     LAST_COPY = (
@@ -224,7 +225,7 @@ class BlockerReason(DeclaredBlocker):
     )
     ROLL_WAITS = (
         BlockerType("RollWaits", Priority.OPERATION, Stalls.NO, grace_s=5),
-        "Too few replicas are in sync to replace the next Pod.",
+        "Too few replicas are in sync to replace the next Pod, or a replica is testing its new volume.",
         "Wait. If the blocker persists, check the Pods in the evidence.",
     )
     SURGE_WAITS = (
@@ -235,8 +236,8 @@ class BlockerReason(DeclaredBlocker):
     )
     ROLL_HALTED = (
         BlockerType("RollHalted", Priority.OPERATION, Stalls.YES),
-        "An updated Pod cannot start, crashes or does not sync. No other Pod is updated, and a member with "
-        "the previous template [stands in](../how-to/maintenance.md).",
+        "An updated Pod cannot start, crashes, does not sync, or lacks the memory or the disk space for the "
+        "data. [No other Pod is updated](../how-to/maintenance.md#roll-back-a-failed-update).",
         "Correct or revert the spec.",
     )
     BUDGET_REFUSES = (

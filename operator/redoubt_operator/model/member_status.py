@@ -91,6 +91,8 @@ class MemberStatus:
     write_refusal: str = ""  # The error that a write would get. It begins with a code such as OOM.
     disk_refuses_writes: int = -1  # 1 if writes fail with MISCONF. -1 for an older server.
     disk_free_bytes: int = -1  # 0 if the data directory is not writable. -1 for an older server.
+    saves: int = -1  # The snapshots that this process has saved. -1 for a server without REDOUBT SAVE.
+    saving: bool = False  # A background save is running or scheduled.
     certificate: str = ""  # The fingerprint of the certificate that the server has loaded.
     dataset_bytes: int = 0  # In memory. A snapshot is usually smaller.
     busy: bool = False  # Commands fail with BUSY.

@@ -4,28 +4,35 @@ The module has no rules of its own. A refusal is a blocker of a real plan whose 
 update or a resharding is due if the planner's view differs from the state in which the change ends.
 """
 
+import math
+from collections.abc import Callable
 from dataclasses import dataclass, replace
 from enum import StrEnum
+from functools import partial
 from typing import Final
 
-from redoubt_operator.model.actions import PatchClaim
+from redoubt_operator.model.actions import PatchClaim, Plan
 from redoubt_operator.model.blocker_type import Priority, Stalls
 from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.conditions import Stalled
 from redoubt_operator.model.names import ANNOTATION_PAUSED
 from redoubt_operator.model.observation import Manifest, Observation, Unknown
-from redoubt_operator.plan.auth.passwords import with_mounted_secret
-from redoubt_operator.plan.core.conditions import previous_condition
+from redoubt_operator.plan.auth.passwords import is_record_ours, with_mounted_secret
+from redoubt_operator.plan.config.member_memory import data_bytes, room_bytes
+from redoubt_operator.plan.core.conditions import CACHE_POLICIES, previous_condition
 from redoubt_operator.plan.core.draft import Draft
 from redoubt_operator.plan.core.messages import sentences
-from redoubt_operator.plan.core.view import ClusterView
+from redoubt_operator.plan.core.view import ClusterView, Shard
 from redoubt_operator.plan.core.view_builder import build_view
-from redoubt_operator.plan.members.member_count import is_outdated
+from redoubt_operator.plan.manifests import objects, pods
+from redoubt_operator.plan.members.member_count import free_serial, is_outdated
+from redoubt_operator.plan.owned.volumes import is_on_trial
 from redoubt_operator.plan.planner import plan
 from redoubt_operator.plan.rollout.maintenance import deferred_work, with_maintenance_window
-from redoubt_operator.plan.rollout.rolling_update import replacement_of
+from redoubt_operator.plan.rollout.member_proof import memory_shortage
 from redoubt_operator.plan.scaling.autoscaling import with_autoscaled_size
 from redoubt_operator.plan.status.suspect_fields import POD_FAILURES
+from redoubt_operator.resource.maxmemory import MIB, memory_limit_bytes
 from redoubt_operator.resource.spec import ClusterSpec
 from redoubt_operator.resource.spec_in_effect import STATUS_FIELD, SpecOrigin, stored_spec
 from redoubt_operator.resource.tls import TlsMode
@@ -54,7 +61,12 @@ class Prediction:
     refusals: tuple[str, ...]
     notes: tuple[str, ...]
     new_pod: Manifest | None
+    """A Pod of the update or of an added member. Its name is free, so a dry run returns the admitted Pod."""
+    new_claim: Manifest | None
+    added_members: int
     claim_patches: tuple[PatchClaim, ...]
+    judge_limit: Callable[[int | None], str]
+    """Returns why the update would halt if its Pods were admitted with this memory limit, or ""."""
 
 
 def predict(spec: ClusterSpec, origin: SpecOrigin, seen: Observation, now_s: float) -> Prediction:
@@ -79,12 +91,68 @@ def predict(spec: ClusterSpec, origin: SpecOrigin, seen: Observation, now_s: flo
         Effect.RESHARDING: any(one.is_empty != one.is_leaving for one in view.shards),
     }
     is_same = spec == stored_spec(seen.status.get(STATUS_FIELD, ""))
+    added = (
+        0 if spec.hibernate else max(0, _member_count(final) - sum(one.is_staying for one in view.servers))
+    )
+    new_pod, new_claim = _new_member(final, view)
+    needs_claim = added > sum(len(one.unmounted) for one in view.shards) or bool(view.pods_with_wrong_volume)
     return Prediction(
         effects=tuple(one for one in due if due[one]) or (Effect.NOTHING if is_same else Effect.LIVE_CHANGE,),
         refusals=_refusals(later),
         notes=_notes(final, view, now_s),
-        new_pod=replacement_of(final, view, outdated[0]) if outdated else None,
-        claim_patches=tuple(one for one in planned.actions if isinstance(one, PatchClaim)),
+        new_pod=new_pod if outdated or added else None,
+        new_claim=new_claim if needs_claim else None,
+        added_members=added,
+        judge_limit=partial(_shortage, final, [view.shards[one.shard] for one in outdated]),
+        claim_patches=_claim_patches(planned, view),
+    )
+
+
+def _claim_patches(planned: Plan, view: ClusterView) -> tuple[PatchClaim, ...]:
+    """Leave out the volumes on trial, which the operator replaces after a failure that only it can see."""
+    replicas = ((shard, one) for shard in view.shards for one in shard.replicas)
+    on_trial = {one.pod.claim for shard, one in replicas if is_on_trial(view, shard, one)}
+    return tuple(one for one in planned.actions if isinstance(one, PatchClaim) and one.claim not in on_trial)
+
+
+def _member_count(spec: ClusterSpec) -> int:
+    return spec.shards * spec.members_per_shard
+
+
+def _new_member(spec: ClusterSpec, view: ClusterView) -> tuple[Manifest, Manifest | None]:
+    """Return the Pod and the claim of one more member in shard 0."""
+    meta, shard = view.seen.meta, view.shards[0]
+    taken = [one.serial for one in shard.servers]
+    taken += [one.serial or 0 for one in (*shard.claims, *shard.retired)]
+    taken += [one.serial or 0 for one in shard.foreign_pods]
+    serial = free_serial(taken)
+    claim = None if spec.storage is None else objects.claim(spec, meta, 0, serial)
+    name = "" if claim is None else claim["metadata"]["name"]
+    return pods.pod(spec, meta, 0, serial, name, mounts_record=is_record_ours(view.seen)), claim
+
+
+def _shortage(spec: ClusterSpec, shards: list[Shard], limit: int | None) -> str:
+    flaw = next(filter(None, (memory_shortage(spec, one, limit) for one in shards)), None)
+    return "" if flaw is None else f"As Kubernetes admits it, a new Pod {flaw.phrase} {flaw.hint}"
+
+
+def _eviction_warning(spec: ClusterSpec, view: ClusterView) -> str:
+    """Return a warning if the change makes a cache evict keys that it holds now."""
+    earlier = stored_spec(view.seen.status.get(STATUS_FIELD, ""))
+    sizes = [data_bytes(one.master) for one in view.shards if one.master is not None]
+    if earlier is None or not sizes or spec.memory.eviction_policy not in CACHE_POLICIES:
+        return ""
+    earlier = with_autoscaled_size(earlier, view.seen)
+    room, room_before = (room_bytes(one, memory_limit_bytes(one)) for one in (spec, earlier))
+    is_merging = spec.shards < len(sizes)
+    if not is_merging and room >= room_before:
+        return ""
+    excess = sum(sizes) - room * spec.shards if is_merging else sum(max(0, one - room) for one in sizes)
+    if excess <= 0:
+        return ""
+    return (
+        "Warning: the data does not fit after this change, so the members evict about "
+        f"{math.ceil(excess / MIB)} MiB of keys. A revert does not bring those keys back."
     )
 
 
@@ -106,4 +174,6 @@ def _notes(spec: ClusterSpec, view: ClusterView, now_s: float) -> tuple[str, ...
     pause = "Reconciliation is paused, so a change starts only after you resume it." if is_paused else ""
     window = deferred_work(with_maintenance_window(spec, view, Draft(), now_s), Draft())
     resize = "If Kubernetes cannot resize a Pod in place, the operator replaces the Pod."
-    return tuple(filter(None, (pause, window, resize if view.pods_resizable else "")))
+    return tuple(
+        filter(None, (_eviction_warning(spec, view), pause, window, resize if view.pods_resizable else ""))
+    )

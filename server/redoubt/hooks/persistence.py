@@ -36,6 +36,13 @@ class PersistenceHook:
         """Return whether a background save is running."""
         return False
 
+    def save_soon(self, now_ms: int) -> None:
+        """Start a background save now, or as soon as one is allowed."""
+
+    def save_status(self) -> list[tuple[str, str | int]]:
+        """Return the fields of REDOUBT STATUS that show the progress of `save_soon`."""
+        return []
+
     def refresh_gate(self) -> None:
         """Set GATE_DISK while a disk error must stop writes, and clear it otherwise."""
 

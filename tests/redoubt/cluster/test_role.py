@@ -276,6 +276,22 @@ def test_status_reports_the_free_disk_space_and_the_size_of_the_dataset() -> Non
     assert status["disk-free-bytes"] == -1 and int(status["dataset-bytes"]) >= 50_000
 
 
+def test_redoubt_save_reports_each_result_in_the_status() -> None:
+    made = Stage("", "--await-role", "yes")
+    ask(made, "REDOUBT", "ROLE", "master", "0", "1")
+
+    def saved_with(disk_error: str) -> tuple[object, ...]:
+        made.disk_error = disk_error
+        assert ask(made, "REDOUBT", "SAVE") == OK
+        made.talk(6_000)  # A failed save delays the next one.
+        status = dict(status_pairs(made.cluster, made.now_ms))
+        return status["saves"], status["saving"], status["write-error"]
+
+    assert saved_with("") == (1, 0, "")
+    assert saved_with("No space left on device")[::2] == (1, "No space left on device")
+    assert saved_with("") == (2, 0, "")
+
+
 def test_a_new_member_gets_clients_when_it_knows_an_owner_of_every_slot() -> None:
     made = stage(EMPTY.replace("8192-16383", "8192-16000"))
     ask(made, "REDOUBT", "ROLE", "master", "4", "1")

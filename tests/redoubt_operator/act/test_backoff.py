@@ -25,6 +25,9 @@ CANNOT_GROW = (
     'persistentvolumeclaims "x" is forbidden: only dynamically provisioned pvc can be resized and the '
     "storageclass that provisions the pvc must support resize"
 )
+TWO_BUDGETS = (
+    "This pod has more than one PodDisruptionBudget, which the eviction subresource does not support."
+)
 
 # As Kubernetes 1.36 words them.
 REFUSALS = {
@@ -33,6 +36,7 @@ REFUSALS = {
     'admission webhook "images.corp" denied the request: no such registry': "webhook's policy",
     'failed calling webhook "images.corp": context deadline exceeded': "Repair the unreachable admission",
     'pods "x" is forbidden: maximum memory usage per Container is 1Gi, but limit is 2Gi': "LimitRange",
+    TWO_BUDGETS: "Delete your own PodDisruptionBudget",
     CANNOT_GROW: "allowVolumeExpansion",
     'pods is forbidden: User "system:serviceaccount:a:b" cannot create resource "pods"': "ServiceAccount",
     'Pod "x" is invalid: spec.containers[0].resources.requests: must be less than or equal': (
@@ -105,6 +109,7 @@ def test_a_refused_request_is_held_back_ever_longer_and_a_changed_one_is_made_at
         (422, "invalid", True),
         (500, 'failed calling webhook "x"', True),
         (409, 'admission webhook "x" denied the request', True),
+        (500, TWO_BUDGETS, True),
         (409, "already exists", False),
         (429, "too many requests", False),
         (401, "Unauthorized", False),

@@ -5,6 +5,7 @@ import re
 
 import pytest
 
+from redoubt_operator.kubectl.check.admission import claim_usage, exceeded_quota, pod_usage
 from redoubt_operator.kubectl.check.remote_observer import _member
 from redoubt_operator.kubectl.check.risks import RISKS
 from redoubt_operator.model.observation import KnownNode, Pod
@@ -12,6 +13,7 @@ from tests.charts.installation import ROOT, resource
 from tests.redoubt_operator.kubectl_command import called
 
 SAMPLES = ROOT / "manifests/samples"
+NO_DEFAULT = {"auth": {"defaultUser": "Disabled"}}
 
 
 @pytest.fixture
@@ -28,6 +30,10 @@ def check(tmp_path, capsys, monkeypatch):
 
 def risks(ended):
     return set(re.findall(r"Risk \((.*?)\)", ended.output))
+
+
+def sized(size):
+    return {"storage": {"size": size}, "resources": {"limits": {"memory": "1Gi"}}}
 
 
 def test_every_sample_is_valid(check):
@@ -50,10 +56,46 @@ def test_every_risk_can_occur_and_is_documented(check):
         "storage": {"size": "1Gi", "reclaim": "Delete"},
         "auth": {"enabled": False},
     }
-    assert risks(check({"update": {"surge": False}})) | risks(check(careless)) == {one.name for one in RISKS}
+    found = risks(check({"update": {"surge": False}})) | risks(check(careless))
+    assert found | risks(check(sized("10Mi") | NO_DEFAULT)) == {one.name for one in RISKS}
     assert "surge" not in risks(check({}))
     page = (ROOT / "docs/reference/kubectl.md").read_text()
     assert all(f"`{one.name}`" in page and "spec." in one.remedy for one in RISKS)
+
+
+def test_a_volume_is_compared_with_the_memory_limit(check):
+    assert risks(check(sized("10Mi"))) - risks(check(sized("10Gi"))) == {"volume-size"}
+    assert "volume-size" not in risks(check(sized("10Mi") | {"persistence": {"mode": "none"}}))
+
+
+def test_a_disabled_default_user_needs_another_user(check):
+    assert "users" in risks(check(NO_DEFAULT))
+    assert "users" not in risks(check(NO_DEFAULT | {"users": [{"name": "app", "passwordSecretName": "app"}]}))
+    files = (
+        json.dumps(resource("demo", "shop", NO_DEFAULT)) + "\n---\nkind: RedoubtUser\nspec: {clusterName: %s}"
+    )
+    assert ["users" in risks(check(files % name)) for name in ("demo", "other")] == [False, True]
+
+
+@pytest.mark.parametrize(
+    ("name", "used", "hard", "fitting"),
+    [
+        ("pods", "2", "5", 3),
+        ("limits.memory", "512Mi", "1Gi", 1),
+        ("cpu", "200m", "0.5", 2),
+        ("fast.storageclass.storage.k8s.io/requests.storage", "2Gi", "6Gi", 4),
+    ],
+)
+def test_a_quota_must_have_room_for_all_added_members(name, used, hard, fitting):
+    resources = {"requests": {"cpu": "75m"}, "limits": {"memory": "150Mi"}}
+    usage = pod_usage({"spec": {"containers": [{"resources": resources}] * 2}})
+    usage |= claim_usage(
+        {"spec": {"storageClassName": "fast", "resources": {"requests": {"storage": "1Gi"}}}}
+    )
+    quota = {"metadata": {"name": "all"}, "spec": {}, "status": {"hard": {name: hard}, "used": {name: used}}}
+    assert not exceeded_quota([quota], usage, fitting)
+    assert f"{name} is at {used} of {hard}" in exceeded_quota([quota], usage, fitting + 1)
+    assert not exceeded_quota([quota | {"spec": {"scopes": ["BestEffort"]}}], usage, fitting + 1)
 
 
 def test_a_cache_needs_neither_volumes_nor_backups(check):

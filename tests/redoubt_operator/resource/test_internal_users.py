@@ -95,6 +95,7 @@ async def commands_of_the_operator() -> list[list[str]]:
         do.AddSlots(target, SLOTS, ""),
         do.Meet(target, "127.0.0.1", 6379, 16379, ""),
         do.DiscardFile(target, "diverged-1.rdb", ""),
+        do.SaveSnapshot(target, ""),
         do.Forget(target, NODE, ""),
         do.ForceFailover(target, "f" * 40, ""),
         do.MigrateSlots(target, SLOTS, NODE, ""),

@@ -9,22 +9,23 @@ import time
 from collections.abc import Awaitable
 from dataclasses import dataclass, field
 from http import HTTPStatus
+from typing import TypeVar
 
 from rich.console import Console
 
 from redoubt_operator.act.backoff import is_refusal
-from redoubt_operator.act.object_steps import dry_run_pod
 from redoubt_operator.kube.client import Kube
 from redoubt_operator.kube.errors import ApiError
 from redoubt_operator.kube.resources import CLUSTERS, Json
+from redoubt_operator.kubectl.check.admission import objection_to_members
 from redoubt_operator.kubectl.check.dry_run import applied, patched_claim
 from redoubt_operator.kubectl.check.manifests import manifest_errors, read_objects, spec_errors
 from redoubt_operator.kubectl.check.remote_observer import observe_remotely
-from redoubt_operator.kubectl.check.risks import Risk, risks_of
+from redoubt_operator.kubectl.check.risks import Risk, lacks_users, risks_of
 from redoubt_operator.kubectl.clusters import check_names, read_cluster
 from redoubt_operator.kubectl.kubeconfig import connect, has_kubeconfig
 from redoubt_operator.kubectl.operations import Refused
-from redoubt_operator.kubectl.overview.related import read_related
+from redoubt_operator.kubectl.overview.related import read_related, read_related_as_user
 from redoubt_operator.kubectl.untrusted_text import readable
 from redoubt_operator.model import names
 from redoubt_operator.model.observation import Observation, Unknown
@@ -34,6 +35,8 @@ from redoubt_operator.resource.durability_mistakes import durability_warnings
 from redoubt_operator.resource.raw_fields import changed_paths, field_name, leaves
 from redoubt_operator.resource.spec import ClusterSpec, read_spec
 from redoubt_operator.resource.spec_in_effect import spec_in_effect
+
+T = TypeVar("T")
 
 
 @dataclass(slots=True)
@@ -90,7 +93,7 @@ async def _check_live(kube: Kube, namespace: str, name: str) -> Findings:
     states = {(one["type"], one["status"]): one["message"] for one in conditions}
     stalled = [text for state, text in states.items() if state == ("Stalled", "True")]
     findings = Findings(name, spec_errors(live["spec"]) or stalled)
-    _add_risks(findings, live, await _schedules(kube, namespace, findings))
+    _add_risks(findings, live, await _related(kube, namespace, live, findings))
     notable = (
         ("Ready", "False"),
         ("FaultTolerant", "False"),
@@ -120,7 +123,7 @@ async def _check_change(kube: Kube, namespace: str, manifest: Json, objects: lis
         findings.errors += errors
         return findings
     findings = Findings(findings.name, [], (Effect.CREATION,))
-    _add_risks(findings, after, [*objects, *await _schedules(kube, namespace, findings)])
+    _add_risks(findings, after, [*objects, *await _related(kube, namespace, after, findings)])
     if live is not None:
         await _add_prediction(findings, kube, live, after)
     return findings
@@ -143,8 +146,9 @@ async def _add_prediction(findings: Findings, kube: Kube, live: Json, after: Jso
     findings.notes += [*prediction.notes, *_unchecked(seen, is_scraped=is_scraped)]
     if any(one[0] == "config" for one in changed):
         findings.notes.append("The servers check the names and values in spec.config when you apply them.")
-    if prediction.new_pod is not None:
-        await _try_request(findings, "the new Pods", dry_run_pod(kube, prediction.new_pod))
+    objection = await _try_request(findings, "the new members", objection_to_members(kube, prediction))
+    if objection and not findings.errors:  # The planner's own refusal may have the same cause.
+        findings.errors.append(objection)
     for patch in prediction.claim_patches[:1]:
         await _try_request(
             findings, "the change of the volumes", patched_claim(kube, seen.meta.namespace, patch)
@@ -152,14 +156,15 @@ async def _add_prediction(findings: Findings, kube: Kube, live: Json, after: Jso
     findings.effects = (Effect.REFUSAL,) if findings.errors else prediction.effects
 
 
-async def _try_request(findings: Findings, subject: str, dry_run: Awaitable[object]) -> None:
+async def _try_request(findings: Findings, subject: str, dry_run: Awaitable[T]) -> T | None:
     try:
-        await dry_run
+        return await dry_run
     except ApiError as error:
         if is_refusal(error) and not _lacks_permission(error):
             findings.errors.append(f"The Kubernetes API would reject {subject}: {error.api_message}")
         else:
             findings.notes.append(f"Cannot check {subject}: {error}")
+    return None
 
 
 def _lacks_permission(error: ApiError) -> bool:
@@ -176,10 +181,16 @@ def _unchecked(seen: Observation, *, is_scraped: bool) -> list[str]:
     return notes
 
 
-async def _schedules(kube: Kube, namespace: str, findings: Findings) -> list[Json]:
-    listing = (await read_related(kube, names.Key(namespace, findings.name), ())).schedules
-    findings.notes += filter(None, [listing.note])
-    return [{"kind": names.SCHEDULE_KIND, **one} for one in listing.items]
+async def _related(kube: Kube, namespace: str, manifest: Json, findings: Findings) -> list[Json]:
+    """Return the live schedules and RedoubtUsers that can remove a risk."""
+    spec = read_spec(manifest["spec"])
+    if isinstance(spec, ClusterSpec) and lacks_users(spec):
+        related = await read_related_as_user(kube, manifest)
+    else:
+        related = await read_related(kube, names.Key(namespace, findings.name), ())
+    listings = {names.SCHEDULE_KIND: related.schedules, names.USER_KIND: related.users}
+    findings.notes += [one.note for one in listings.values() if one.note]
+    return [{"kind": kind, **one} for kind, listing in listings.items() for one in listing.items]
 
 
 def _add_risks(findings: Findings, manifest: Json, objects: list[Json]) -> None:
@@ -190,8 +201,10 @@ def _add_risks(findings: Findings, manifest: Json, objects: list[Json]) -> None:
         for one in schedules
         if one.get(("metadata", "namespace")) in (None, namespace)
     )
+    users = (dict(leaves(one)) for one in objects if one.get("kind") == names.USER_KIND)
+    has_users = any(one.get(("spec", "clusterName")) == findings.name for one in users)
     if isinstance(spec, ClusterSpec):
-        findings.risks = risks_of(spec, has_backups=has_backups)
+        findings.risks = risks_of(spec, has_backups=has_backups, has_users=has_users)
         findings.notes += durability_warnings(spec)
 
 

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from redoubt_operator.plan.core.conditions import CACHE_POLICIES
+from redoubt_operator.resource import quantity
 from redoubt_operator.resource.auth import DefaultUser
 from redoubt_operator.resource.maxmemory import memory_limit_bytes
 from redoubt_operator.resource.placement import SpreadRule
@@ -27,9 +28,21 @@ class Risk:
     remedy: str
 
 
-def risks_of(spec: ClusterSpec, *, has_backups: bool) -> list[Risk]:
-    """Return the risks of a spec. `has_backups` means that an active schedule backs up the cluster."""
-    return [one for one in RISKS if one.applies(spec) and not (has_backups and one.name == "backups")]
+def risks_of(spec: ClusterSpec, *, has_backups: bool, has_users: bool) -> list[Risk]:
+    """Return the risks of a spec. An active backup schedule and a RedoubtUser each remove one risk."""
+    is_removed = {"backups": has_backups, "users": has_users}
+    return [one for one in RISKS if one.applies(spec) and not is_removed.get(one.name)]
+
+
+def lacks_users(spec: ClusterSpec) -> bool:
+    """Return whether the spec alone lets no client log in."""
+    return spec.auth.default_user is DefaultUser.DISABLED and not spec.users
+
+
+def _has_small_volumes(spec: ClusterSpec) -> bool:
+    if spec.storage is None or spec.persistence_mode is PersistenceMode.NONE:
+        return False
+    return (quantity.bytes_of(spec.storage.size) or 0) < (memory_limit_bytes(spec) or 0)
 
 
 def _keeps_data(spec: ClusterSpec) -> bool:
@@ -87,6 +100,12 @@ RISKS: Final = (
         "Set spec.storage.size.",
     ),
     Risk(
+        "volume-size",
+        _has_small_volumes,
+        "A volume is smaller than the memory limit. A server that cannot save its data rejects all writes.",
+        "Set spec.storage.size to twice the memory limit or more.",
+    ),
+    Risk(
         "persistence",
         lambda spec: _has_volumes(spec) and spec.persistence_mode is not PersistenceMode.AOF,
         "A shard whose members all crash loses every write that no snapshot has.",
@@ -123,6 +142,12 @@ RISKS: Final = (
         lambda spec: spec.auth.default_user is not DefaultUser.DISABLED,
         "Applications share one user that may run every command.",
         "Add spec.users, and set spec.auth.defaultUser to Disabled.",
+    ),
+    Risk(
+        "users",
+        lacks_users,
+        "No client can log in, because the default user is disabled and no other user exists.",
+        "Add spec.users, or create a RedoubtUser.",
     ),
     Risk(
         "stable-addresses",

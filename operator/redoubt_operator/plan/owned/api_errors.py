@@ -11,6 +11,7 @@ from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.plan.core.draft import Blocker, Draft
 from redoubt_operator.plan.core.view import ClusterView
 
+SECOND_BUDGET: Final = "more than one PodDisruptionBudget"  # The API server refuses the eviction with 500.
 # Fixed phrases of the API server, each with its hint. The first match wins.
 HINTS: Final = (
     ("requests.storage=", "Raise the ResourceQuota, or reduce spec.storage.size."),
@@ -25,6 +26,7 @@ HINTS: Final = (
         "must support resize",
         "Set allowVolumeExpansion in the class, change spec.storage.className, or revert spec.storage.size.",
     ),
+    (SECOND_BUDGET, "Delete your own PodDisruptionBudget, or exclude the cluster's Pods from its selector."),
     ("per Container is", "Keep spec.resources within the namespace's LimitRange."),
     ("per PersistentVolumeClaim is", "Keep spec.storage.size within the namespace's LimitRange."),
     ('" cannot ', "Grant this permission to the operator's ServiceAccount (see manifests/rbac.yaml)."),

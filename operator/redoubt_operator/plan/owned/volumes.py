@@ -1,18 +1,20 @@
 """Reconcile the owner and the size of each PersistentVolumeClaim.
 
 Only `storage.reclaim: Delete` gives a claim an owner reference. Claims grow and never shrink. An
-expansion is complete only when the claim reports the capacity.
+expansion is complete only when the claim reports the capacity. A new volume that has proved too small is
+replaced instead, which also works in a StorageClass without expansion.
 """
 
 from typing import Final
 
-from redoubt_operator.model.actions import PatchClaim
+from redoubt_operator.model.actions import DeleteClaim, PatchClaim
 from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.conditions import Reconciling
 from redoubt_operator.model.observation import Claim
 from redoubt_operator.plan.core.conditions import age_s
+from redoubt_operator.plan.core.containment import is_redundant
 from redoubt_operator.plan.core.draft import UNHURRIED_S, WAITING_S, Blocker, Draft
-from redoubt_operator.plan.core.view import ClusterView, Shard, matches_storage
+from redoubt_operator.plan.core.view import ClusterView, Server, Shard, matches_storage
 from redoubt_operator.plan.manifests import objects
 from redoubt_operator.resource import quantity
 from redoubt_operator.resource.spec import ClusterSpec, Reclaim
@@ -25,11 +27,23 @@ def reconcile_volumes(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s:
     """Patch each PersistentVolumeClaim whose owner or size differs from the spec."""
     for shard in view.shards:
         for claim in (*shard.claims, *(one for one in shard.retired if one.replaced)):
-            _reconcile_claim(spec, view, claim, draft)
+            if not _is_outgrown(spec, view, shard, claim):
+                _reconcile_claim(spec, view, claim, draft)
+            elif is_redundant(shard, claim.name):
+                because = f"Deleted PersistentVolumeClaim {claim.name}, which is too small for a snapshot."
+                deletion = DeleteClaim(claim.name, claim.uid, claim.resource_version, because, shard.index)
+                draft.do(deletion, WAITING_S)
     if waiting := expanding_claims(spec, view):
         draft.requeue(UNHURRIED_S)
         if age_s(view.seen, Reconciling.name, "True", now_s) >= EXPANSION_S:
             draft.block(_not_expanded(waiting[0]))
+
+
+def is_on_trial(view: ClusterView, shard: Shard, replica: Server) -> bool:
+    """Return whether a replica has a new kind of volume, on which its shard does not depend yet."""
+    wrong = view.pods_with_wrong_volume
+    is_moving = shard.master is not None and shard.master.pod.name in wrong
+    return is_moving and bool(replica.pod.claim) and replica.pod.name not in wrong
 
 
 def expanding_claims(spec: ClusterSpec, view: ClusterView) -> list[Claim]:
@@ -43,8 +57,12 @@ def expanding_claims(spec: ClusterSpec, view: ClusterView) -> list[Claim]:
 
 
 def provisioned_size(view: ClusterView) -> str:
-    """Return `status.volumeSize`, down to which the CRD's rules let a user revert `spec.storage`."""
-    on_volumes = (one for one in view.shards if one.master is None or one.master.pod.claim)
+    """Return `status.volumeSize`, down to which the CRD's rules let a user revert `spec.storage`.
+
+    New storage can be withdrawn until it has reached every member, because any shard may prove too large.
+    """
+    is_adopted = all(one.pod.claim for shard in view.shards for one in shard.staying)
+    on_volumes = (one for one in view.shards if one.master is None or is_adopted)
     claims = (one for shard in on_volumes for one in shard.claims if not one.is_blank)
     sizes = (size for one in claims for size in (one.size_requested, one.size_actual) if size)
     return min(sizes, key=_bytes, default="0")
@@ -62,6 +80,14 @@ def attainable_size(view: ClusterView, shard: Shard) -> str:
 
 def _bytes(size: str) -> int:
     return quantity.bytes_of(size) or 0
+
+
+def _is_outgrown(spec: ClusterSpec, view: ClusterView, shard: Shard, claim: Claim) -> bool:
+    """Return whether a new volume has failed its trial, and the spec now requests a larger one."""
+    if spec.storage is None or _bytes(spec.storage.size) <= _bytes(claim.size_requested):
+        return False
+    users = (one for one in shard.replicas if one.pod.claim == claim.name and is_on_trial(view, shard, one))
+    return any(one.status is not None and one.status.write_error for one in users)
 
 
 def _not_expanded(claim: Claim) -> Blocker:

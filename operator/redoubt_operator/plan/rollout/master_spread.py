@@ -25,6 +25,7 @@ from redoubt_operator.plan.failover.candidates import (
     zone_of,
 )
 from redoubt_operator.plan.members.member_count import is_outdated
+from redoubt_operator.plan.rollout.member_proof import flaw_of
 from redoubt_operator.resource.placement import MasterSpread
 from redoubt_operator.resource.spec import ClusterSpec
 
@@ -48,7 +49,7 @@ def spread_masters(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: fl
     is_allowed = spec.placement.spread.masters is not MasterSpread.OFF and not view.is_window_closed
     if not is_allowed or not is_settled(spec, view, draft):
         return
-    best = min(_switches(view), key=lambda one: (one.skew, one.shard.index), default=None)
+    best = min(_switches(spec, view), key=lambda one: (one.skew, one.shard.index), default=None)
     if best is None:
         return
     stable_s = stable_for_s(view, now_s)
@@ -87,12 +88,12 @@ def is_settled(spec: ClusterSpec, view: ClusterView, draft: Draft) -> bool:
     )
 
 
-def _switches(view: ClusterView) -> Iterator[_Switch]:
+def _switches(spec: ClusterSpec, view: ClusterView) -> Iterator[_Switch]:
     masters = [shard.master for shard in view.shards if shard.master is not None]
     before = _skew(view, masters)
     for shard in view.shards:
         for candidate in caught_up_replicas(shard):
-            if view.host(candidate) is None or candidate.may_be_sick:
+            if view.host(candidate) is None or candidate.may_be_sick or flaw_of(spec, view, shard, candidate):
                 continue
             after = _skew(view, [candidate if one is shard.master else one for one in masters])
             if after < before:

@@ -9,11 +9,12 @@ of shards proceed in parallel, with one container start at a time on each node.
 
 An updated Pod that cannot start, crashes or never syncs halts the update, and a blocker names the Pod. After
 the user corrects or reverts the spec, members/pod_repair.py or `_never_synced_member` replaces only that Pod.
-Until then, last_working_spec.py restores the shard's redundancy.
+Until then, last_working_spec.py restores the shard's redundancy. A Pod that syncs but could not serve as the
+master halts the update too (member_proof.py).
 """
 
 from dataclasses import replace
-from typing import Final
+from typing import Final, NamedTuple
 
 from redoubt_operator.model import names
 from redoubt_operator.model.blockers import BlockerReason
@@ -37,12 +38,14 @@ from redoubt_operator.plan.members.member_count import (
 )
 from redoubt_operator.plan.members.pod_repair import crash_reason, is_overdue, stuck_reason
 from redoubt_operator.plan.network.external_access import lacks_external_address
+from redoubt_operator.plan.owned.api_errors import SECOND_BUDGET
 from redoubt_operator.plan.owned.disruption_budgets import (
     allows_eviction,
     eviction_blocked_for_s,
     is_eviction_pending,
     why_eviction_blocked,
 )
+from redoubt_operator.plan.rollout.member_proof import awaiting_trial, flaw_of, replacements, run_trials
 from redoubt_operator.resource.maxmemory import maxmemory_bytes
 from redoubt_operator.resource.spec import ClusterSpec
 
@@ -60,17 +63,26 @@ START_S: Final = 10.0
 BUDGET_TIMEOUT_S: Final = 15.0  # A budget that blocks for longer is not just waiting for a probe.
 
 
+class _Halt(NamedTuple):
+    """The updated Pod that halts the update."""
+
+    server: Server
+    reason: str
+    is_reported: bool = True  # False while a healthy start could look the same.
+    hint: str = "Correct or revert the spec. The operator then replaces this Pod."
+
+
 def replace_outdated_pods(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: float) -> None:
     """Take the next step of the rolling update in every eligible shard."""
     outdated = outdated_shards(view)
     if not outdated or not draft.can_create_pods or (view.fallback and view.fallback.is_paused):
         return
     draft.requeue(WAITING_S)
-    halted = _halted_by(spec, view, now_s)
-    if halted is not None:
-        server, reason, is_reported = halted
-        if is_reported:
-            draft.block(_roll_halted(server, reason))
+    for shard in outdated:
+        run_trials(spec, view, shard, draft)
+    if halt := _halted_by(spec, view, now_s):
+        if halt.is_reported:
+            draft.block(_roll_halted(halt))
         return
     starting = nodes_with_starts(spec, view, now_s)
     if not _is_canary_ready(view, now_s) and any(not is_outdated(view, one) for one in view.servers):
@@ -93,13 +105,6 @@ def shards_in_update(spec: ClusterSpec, view: ClusterView, now_s: float) -> list
     if not outdated or (view.fallback and view.fallback.is_paused) or _halted_by(spec, view, now_s):
         return []
     return [one for one in _shards_to_update(spec, view, outdated, now_s) if not view.is_moving(one.index)]
-
-
-def replacement_of(spec: ClusterSpec, view: ClusterView, server: Server) -> Manifest:
-    """Return the Pod that would replace a member, for a dry run."""
-    meta = view.seen.meta
-    claim = "" if spec.storage is None else names.volume_name(meta.name, server.shard, server.serial)
-    return pods.pod(spec, meta, server.shard, server.serial, claim, mounts_record=is_record_ours(view.seen))
 
 
 def nodes_with_starts(spec: ClusterSpec, view: ClusterView, now_s: float) -> set[str]:
@@ -136,14 +141,17 @@ def _update_shard(
         return
     if shard.index in view.surge.shards and lacks_external_address(spec, view, shard):
         return  # The load balancer of the additional member can take minutes.
+    if unproven := awaiting_trial(spec, view, shard):
+        draft.block(_trial_runs(unproven[0], now_s))
+        return
     replicas = [one for one in ready if is_outdated(view, one)]
     if replicas:
         granted = next((one for one in replicas if is_eviction_pending(view, shard, one)), None)
-        victim = max(replicas, key=lambda one: one.serial)
+        victim = max(replicas, key=lambda one: (flaw_of(spec, view, shard, one) is not None, one.serial))
         if allows_eviction(spec, view, shard):
             if victim.pod.node not in starting:
                 starting.add(victim.pod.node)
-                _remove(view, victim, draft, replacement_of(spec, view, victim))
+                _remove(view, victim, draft, _replacement_of(spec, view, victim))
         elif granted is not None:  # Complete an interrupted eviction, which the budget already counts.
             _remove(view, granted, draft)
         elif unready := [one for one in replicas if one.pod.is_sidecar_unready]:
@@ -160,6 +168,13 @@ def _update_shard(
             f"Switching over from Pod {master.pod.name} to Pod {candidate.pod.name} for the rolling update."
         )
         switch_over(shard, candidate, because, draft, is_leaving=True)
+
+
+def _replacement_of(spec: ClusterSpec, view: ClusterView, server: Server) -> Manifest:
+    """Return the Pod that would replace a member, for a dry run."""
+    meta = view.seen.meta
+    claim = "" if spec.storage is None else names.volume_name(meta.name, server.shard, server.serial)
+    return pods.pod(spec, meta, server.shard, server.serial, claim, mounts_record=is_record_ours(view.seen))
 
 
 def _wait_for_budget(view: ClusterView, shard: Shard, draft: Draft, now_s: float) -> None:
@@ -202,7 +217,7 @@ def _remove(view: ClusterView, victim: Server, draft: Draft, replacement: Manife
     deletion = pod_deletion(victim, because, uses_eviction=replacement is not None)
     draft.do(replace(deletion, replacement=replacement), WAITING_S)
     for refusal in view.seen.api_refusals:
-        if refusal.subject == f"Pod {pod.name}":
+        if refusal.subject == f"Pod {pod.name}" and SECOND_BUDGET not in refusal.text:
             evidence = f"Pod {pod.name} keeps running, because its replacement is rejected: {refusal.text}"
             draft.block(
                 Blocker(BlockerReason.ROLL_HALTED, evidence, "Correct or revert the spec.", victim.shard)
@@ -230,8 +245,7 @@ def _never_synced_member(view: ClusterView, shard: Shard, wanted: int) -> Server
     return None
 
 
-def _halted_by(spec: ClusterSpec, view: ClusterView, now_s: float) -> tuple[Server, str, bool] | None:
-    """Return the updated Pod that halts the update, the reason, and whether to report the halt yet."""
+def _halted_by(spec: ClusterSpec, view: ClusterView, now_s: float) -> _Halt | None:
     for shard in view.shards:
         # A replica that only lags delays its shard. In a long update, any burst of writes can cause that.
         synced = (shard.master, *shard.healthy_replicas)
@@ -241,15 +255,19 @@ def _halted_by(spec: ClusterSpec, view: ClusterView, now_s: float) -> tuple[Serv
                 continue
             age_s = now_s - one.pod.created_at_s
             if reason := stuck_reason(one):
-                return one, reason, is_overdue(one, now_s)
+                return _Halt(one, reason, is_overdue(one, now_s))
             if reason := crash_reason(view, one, now_s):
-                return one, reason, True
+                return _Halt(one, reason)
             if one.pod.is_sidecar_unready:  # As a master, this Pod would get no traffic from the Services.
-                return one, "has a sidecar that is not ready", age_s >= timeout_s
+                return _Halt(one, "has a sidecar that is not ready", age_s >= timeout_s)
             if one.is_building_indexes:  # A large index takes long, and no change of the spec would help.
                 continue
             if one not in synced and shard.master is not None and age_s >= timeout_s:
-                return one, f"{why_not_caught_up(shard, one)} after {int(timeout_s)} s", True
+                return _Halt(one, f"{why_not_caught_up(shard, one)} after {int(timeout_s)} s")
+    for shard in outdated_shards(view):
+        for one in replacements(view, shard):
+            if flaw := flaw_of(spec, view, shard, one):
+                return _Halt(one, flaw.phrase, hint=flaw.hint)
     return None
 
 
@@ -263,13 +281,22 @@ def _sync_timeout_s(spec: ClusterSpec, shard: Shard) -> float:
     return NEVER_READY_S + size_bytes // SYNCED_BYTES_PER_S // 60 * 60
 
 
-def _roll_halted(server: Server, reason: str) -> Blocker:
+def _roll_halted(halt: _Halt) -> Blocker:
     return Blocker(
         BlockerReason.ROLL_HALTED,
-        f"Updated Pod {server.pod.name} {reason}",
-        "Correct or revert the spec. The operator then replaces this Pod. No other Pod is updated until "
-        "then.",
+        f"Updated Pod {halt.server.pod.name} {halt.reason}",
+        f"{halt.hint} No other Pod is updated until then.",
+        halt.server.shard,
+    )
+
+
+def _trial_runs(server: Server, now_s: float) -> Blocker:
+    return Blocker(
+        BlockerReason.ROLL_WAITS,
+        f"Pod {server.pod.name} is saving a snapshot to test its new volume.",
+        "The rolling update continues when the snapshot is saved.",
         server.shard,
+        is_transient=now_s - server.pod.created_at_s < NEVER_READY_S,
     )
 
 

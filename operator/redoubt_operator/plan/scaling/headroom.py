@@ -10,11 +10,11 @@ from typing import Final
 
 from redoubt_operator.model.observation import Unknown
 from redoubt_operator.model.slots import SlotRange, slots_in
+from redoubt_operator.plan.config.member_memory import SHARE_MAX
 from redoubt_operator.plan.core.conditions import CACHE_POLICIES
 from redoubt_operator.plan.core.view import ClusterView, Server, Shard
 from redoubt_operator.resource.spec import ClusterSpec
 
-SHARE_MAX: Final = 0.90  # Of a member's limit. MemoryHealthy turns false at the same level.
 MIB: Final = 1024 * 1024
 
 Moves = Mapping[tuple[int, int], tuple[SlotRange, ...]]

@@ -13,20 +13,19 @@ from dataclasses import replace
 from typing import Final
 
 from redoubt_operator.model.blockers import BlockerReason
-from redoubt_operator.model.observation import Claim, Observation, Pod, Unknown
-from redoubt_operator.plan.config.directive_values import size_bytes
+from redoubt_operator.model.observation import Claim, Observation, Pod
+from redoubt_operator.plan.config import member_memory
+from redoubt_operator.plan.config.member_memory import SHARE_MAX, data_bytes, rounded_up, sufficient_limit_mib
 from redoubt_operator.plan.core.conditions import CACHE_POLICIES
 from redoubt_operator.plan.core.draft import Blocker
 from redoubt_operator.plan.core.view import ClusterView, Server, Shard
 from redoubt_operator.plan.core.view_builder import build_view
 from redoubt_operator.plan.scaling.autoscaling import with_autoscaled_size
-from redoubt_operator.plan.scaling.headroom import SHARE_MAX, limit_bytes
+from redoubt_operator.plan.scaling.headroom import limit_bytes
 from redoubt_operator.resource.maxmemory import (
     BUFFERS_BYTES,
     MIB,
     PROCESS_BYTES,
-    limit_for,
-    maxmemory_bytes,
     memory_limit_bytes,
 )
 from redoubt_operator.resource.raw_fields import changed_paths, field_name, with_field_of
@@ -70,9 +69,7 @@ def with_enough_memory(
 
 
 def _room_bytes(spec: ClusterSpec) -> float:
-    """Return the size of the largest dataset that a member can have."""
-    maxmemory = size_bytes(spec.config["maxmemory"]) if "maxmemory" in spec.config else maxmemory_bytes(spec)
-    return min(maxmemory or math.inf, (memory_limit_bytes(spec) or math.inf) - PROCESS_BYTES)
+    return member_memory.room_bytes(spec, memory_limit_bytes(spec))
 
 
 def _objection(spec: ClusterSpec, view: ClusterView, fields: str) -> Blocker | None:
@@ -85,7 +82,7 @@ def _objection(spec: ClusterSpec, view: ClusterView, fields: str) -> Blocker | N
         return _refusal(evidence, f"Set a memory limit of at least {LIMIT_BYTES_MIN // MIB}Mi.")
     if spec.memory.eviction_policy in CACHE_POLICIES:
         return None
-    sizes = {one.index: max(map(_data_bytes, _loaded(one))) for one in shards if _loaded(one)}
+    sizes = {one.index: max(map(data_bytes, _loaded(one))) for one in shards if _loaded(one)}
     merged_bytes = sum(sizes.values()) // spec.shards if spec.shards < len(shards) else 0
     # The revert of an increase that never reached a shard takes nothing away, however full the shard is.
     shrinking = [
@@ -106,13 +103,6 @@ def _loaded(shard: Shard) -> list[Server]:
     return [one for one in shard.servers if one.is_serving_master or one.is_synced_replica]
 
 
-def _data_bytes(server: Server) -> int:
-    """Return the size that maxmemory limits. An older server reports only its total memory usage."""
-    if server.status is not None and (server.status.dataset_bytes or not server.status.keys):
-        return server.status.dataset_bytes
-    return 0 if isinstance(server.sample, Unknown) else server.sample.used_memory_bytes
-
-
 def _lacks_capacity(view: ClusterView, shard: Shard) -> bool:
     """Return whether the previous limit may be the reason why no member runs."""
     is_refused = any(one.shard == shard.index for one in view.seen.api_refusals)
@@ -120,20 +110,20 @@ def _lacks_capacity(view: ClusterView, shard: Shard) -> bool:
 
 
 def _too_small(spec: ClusterSpec, shard: Shard, fields: str, needed_bytes: int) -> Blocker:
-    # Rounding up to four significant bits keeps the status from changing with every write.
-    step_bytes = max(MIB, 1 << needed_bytes.bit_length() >> 4)
-    needed_bytes = math.ceil(needed_bytes / step_bytes) * step_bytes
-    limit_mib = max(limit_for(spec, needed_bytes), needed_bytes + PROCESS_BYTES) // MIB
+    needed_bytes = rounded_up(needed_bytes)
+    limit_mib = sufficient_limit_mib(spec, needed_bytes)
     remedy = (
         "Raise maxmemory" if "maxmemory" in spec.config else f"Set a memory limit of {limit_mib}Mi or more"
     )
     return _refusal(
         f"The change of {fields} would leave {int(_room_bytes(spec)) // MIB} MiB for data, but shard "
         f"{shard.index} needs {needed_bytes // MIB} MiB.",
-        f"{remedy}, delete keys, or choose an allkeys policy in spec.memory.evictionPolicy.",
+        f"{remedy}, or delete keys.",
+        " Warning: an allkeys policy in spec.memory.evictionPolicy also permits the change, but the members "
+        "then evict keys until the data fits, and a revert does not bring those keys back.",
     )
 
 
-def _refusal(evidence: str, remedy: str) -> Blocker:
-    hint = f"{remedy} Until then, the members keep their memory."
+def _refusal(evidence: str, remedy: str, warning: str = "") -> Blocker:
+    hint = f"{remedy} Until then, the members keep their memory.{warning}"
     return Blocker(BlockerReason.MEMORY_TOO_SMALL, evidence, hint, needs_action=True)

@@ -130,7 +130,8 @@ def _remark_schemas() -> Schema:
 def _stored_spec_schemas() -> Schema:
     return {
         "lastValidSpec": text("The last valid spec as JSON, which stays in effect while `spec` is invalid."),
-        "volumeSize": text("Size of the smallest volume in use, or `0`.") | {"maxLength": 64},
+        "volumeSize": text("Size of the smallest volume, or `0` until every member has a volume.")
+        | {"maxLength": 64},
         "lastWorkingSpec": text(
             "The spec before a rolling update as JSON. New Pods use its template if the update halts."
         ),

@@ -159,6 +159,7 @@ def _write_status(state: ServerState) -> list[tuple[str, str | int]]:
         ("write-refusal", write_refusal(state)),
         ("disk-refuses-writes", int(state.gates & GATE_DISK != 0)),
         ("disk-free-bytes", state.process.disk_free_bytes()),
+        *state.persistence.save_status(),
     ]
 
 
@@ -450,6 +451,22 @@ def handover(ctx: Session, argv: list[bytes]) -> Reply:
 def discard(ctx: Session, argv: list[bytes]) -> Reply:
     _managed_cluster(ctx)
     return int(ctx.state.replication.discard_diverged(argv[2].decode("latin-1")))
+
+
+@command(
+    "REDOUBT SAVE",
+    "",
+    group=CLUSTER,
+    flags=ADMIN | NOSCRIPT | STALE | NO_MULTI,
+    memory=Memory.BOUNDED,
+    since="8.8.0",
+    complexity="O(1)",
+    summary="Start a background save as soon as possible, to test the volume.",
+)
+def save(ctx: Session, argv: list[bytes]) -> Reply:
+    _managed_cluster(ctx)
+    ctx.state.persistence.save_soon(ctx.state.now_ms)
+    return OK
 
 
 def _breaks_tie(cluster: Cluster, options: list[bytes]) -> bool:

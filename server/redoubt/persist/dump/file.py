@@ -160,6 +160,9 @@ class DumpFile(PersistenceHook):
         self.is_scheduled = True
         self.tick(now_ms)
 
+    def save_status(self) -> list[tuple[str, str | int]]:
+        return [("saves", self.saves), ("saving", int(self.is_scheduled or self.is_saving()))]
+
     def background_ended(self, save: BackgroundSave, error: str, now_ms: int) -> None:
         """Record the outcome of a background save, unless the save was cancelled earlier."""
         if self.background is not save:

@@ -7,6 +7,7 @@ import pytest
 from redoubt_operator.model.actions import DeletePod
 from redoubt_operator.model.observation import Unknown
 from redoubt_operator.plan.owned.volumes import EXPANSION_S
+from redoubt_operator.plan.prediction import predict
 from redoubt_operator.plan.tls.certificates import PROPAGATION_S
 from redoubt_operator.resource.maxmemory import MIB
 from tests.redoubt_operator.judge import Judge, keys_of
@@ -106,7 +107,7 @@ def test_the_limit_in_the_hint_is_accepted():
     world = filled()
     world.edit(**limit("128Mi"))
     world.run(1)
-    assert "limit of 194Mi" in world.stall()
+    assert "limit of 194Mi" in world.stall() and "Warning: an allkeys policy" in world.stall()
     world.edit(**limit("194Mi"))
     world.converge()
     assert world.limits_mib() == {194}
@@ -152,6 +153,22 @@ def test_a_cache_evicts_before_its_first_smaller_pod_starts():
     assert int(world.master(0).server.config["maxmemory"]) // MIB == 51
     world.converge()
     assert world.limits_mib() == {128}
+
+
+@pytest.mark.parametrize(
+    ("change", "evicted"),
+    [
+        (limit("128Mi"), "78 MiB"),
+        ({"shards": 1}, "27 MiB"),
+        (limit("200Mi"), ""),
+        ({"image": "next"}, ""),
+    ],
+)
+def test_a_prediction_warns_of_the_keys_that_a_cache_would_evict(change, evicted):
+    world = filled(shards=2)
+    world.edit(memory={"evictionPolicy": "allkeys-lru"}, **change)
+    notes = " ".join(predict(world.spec, world.origin, world.observe(), world.now_s).notes)
+    assert f"evict about {evicted}" in notes if evicted else "evict" not in notes
 
 
 @pytest.mark.parametrize("storage", [VOLUMES, VOLUMES | {"className": "fast"}, None])
