@@ -3294,6 +3294,9 @@ spec:
                 type: string
                 description: Size of the smallest volume, or `0` until every member has a volume.
                 maxLength: 64
+              lastPodRemovedAt:
+                type: string
+                description: Time when a member's Pod last disappeared.
               lastWorkingSpec:
                 type: string
                 description: The spec before a rolling update as JSON. New Pods use its template if the
@@ -6763,6 +6766,9 @@ spec:
                 type: string
                 description: Size of the smallest volume, or `0` until every member has a volume.
                 maxLength: 64
+              lastPodRemovedAt:
+                type: string
+                description: Time when a member's Pod last disappeared.
               lastWorkingSpec:
                 type: string
                 description: The spec before a rolling update as JSON. New Pods use its template if the

@@ -61,6 +61,8 @@ class ConditionType:
     """Whether the metric redoubt_operator_condition has the condition, as an alert requires."""
     is_in_summary: ClassVar[bool] = False
     """Whether the STATUS column of a ready cluster shows the message while the condition is false."""
+    tracks_spec: ClassVar[bool] = False
+    """Whether a false status means that a part of the spec is not in force, so that a pipeline must wait."""
     needs_pods: ClassVar[bool] = True
     """Whether the condition has no meaning while the cluster hibernates."""
 

@@ -51,6 +51,7 @@ class Reconciling(ConditionType):
     MEMBERS_CHANGE = Reason("MembersChange", TRUE)
     CONFIG_CHANGES = Reason("ConfigChanges", TRUE)
     HIBERNATING = Reason("Hibernating", TRUE)
+    PAUSED = Reason("Paused", TRUE)
     MAINTENANCE_PENDING = Reason("MaintenancePending", FALSE)
     SETTLED = Reason("Settled", FALSE)
     HIBERNATED = Reason("Hibernated", FALSE)
@@ -165,6 +166,7 @@ class PasswordApplied(ConditionType):
     """Every member accepts the password in the Secret."""
 
     on_true = ("Normal", "PasswordApplied")
+    tracks_spec = True
     healthy = None
 
     APPLIED = Reason("Applied", TRUE)
@@ -179,6 +181,7 @@ class UsersApplied(ConditionType):
     """Every member has the ACL users of the spec."""
 
     on_true = ("Normal", "UsersApplied")
+    tracks_spec = True
 
     APPLIED = Reason("Applied", TRUE)
     USERS_CHANGE = Reason("UsersChange", FALSE)
@@ -189,6 +192,7 @@ class TLSApplied(ConditionType):
     """Every member runs in the TLS mode of the spec, with the current certificate."""
 
     on_true = ("Normal", "TLSApplied")
+    tracks_spec = True
 
     ALLOWED = Reason("Allowed", TRUE)
     REQUIRED = Reason("Required", TRUE)

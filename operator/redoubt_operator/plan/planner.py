@@ -87,7 +87,7 @@ from redoubt_operator.plan.rollout.last_working_spec import (
 from redoubt_operator.plan.rollout.maintenance import with_maintenance_window
 from redoubt_operator.plan.rollout.master_spread import spread_masters
 from redoubt_operator.plan.rollout.node_drain import move_masters_off_cordoned_nodes
-from redoubt_operator.plan.rollout.quota_release import without_passing_refusals
+from redoubt_operator.plan.rollout.passing_refusals import without_earlier_refusals, without_passing_refusals
 from redoubt_operator.plan.rollout.rolling_update import replace_outdated_pods
 from redoubt_operator.plan.rollout.surge import with_default_surge, with_surge
 from redoubt_operator.plan.rollout.surge_capacity import handle_surge_capacity, with_surge_capacity
@@ -132,6 +132,7 @@ def plan(
         return _with_status(Draft(requeue_after_s=IDLE_S), seen, invalid, IDLE_S)
     if isinstance(seen.pods, Unknown) or isinstance(seen.claims, Unknown):
         return Plan((), None, WAITING_S)
+    seen = without_earlier_refusals(seen)
     spec, origin, too_small = with_enough_memory(spec, origin, seen, seen.pods, seen.claims)
     step = next_topology_step(spec, seen, seen.claims)
     spec = without_sites_of_original(step.spec, seen)
@@ -152,7 +153,7 @@ def plan(
     working = last_working_spec(user_spec, effective, view, origin.text)
     view = with_member_move(effective, view, now_s)
     view = with_surge_capacity(effective, view, now_s)
-    view = without_passing_refusals(effective, view, now_s) if working else view
+    view = without_passing_refusals(effective, view, now_s)
     view = with_fallback(user_spec, effective, view, working, now_s)
     view = with_surge(effective, view, now_s)
     draft.guard = partial(guard, effective, view, now_s)

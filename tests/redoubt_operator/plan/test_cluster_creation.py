@@ -144,8 +144,9 @@ def test_a_new_cluster_is_ready_after_five_reconciles():
         world.reconcile()
         world.step()
     assert world.condition("Ready") == "True"
-    assert world.status["message"] == "All 16384 slots are served. 3 of 3 replicas are in sync."
     assert (world.status["members"], world.status["slots"]) == ("3/3", 16384)
+    world.converge(rounds=4)  # The labels, the PodDisruptionBudgets and the tie-breaker follow.
+    assert world.status["message"] == "All 16384 slots are served. 3 of 3 replicas are in sync."
 
 
 def test_twelve_shards_with_two_replicas_are_formed():

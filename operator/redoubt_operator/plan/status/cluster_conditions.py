@@ -1,6 +1,7 @@
 """Compute the conditions that every cluster has.
 
-Ready, Reconciling and Stalled follow kstatus (sigs.k8s.io/cli-utils). Each other condition covers one aspect.
+Ready says whether clients can use the cluster, and each other condition covers one aspect. verdict.py adds
+Stalled and Reconciling.
 """
 
 import re
@@ -16,12 +17,9 @@ from redoubt_operator.model.conditions import (
     DataRestored,
     Paused,
     Ready,
-    Reconciling,
     ReplicationHealthy,
-    Stalled,
 )
 from redoubt_operator.model.observation import Unknown
-from redoubt_operator.model.slot_migrations import progress
 from redoubt_operator.model.timestamps import rfc3339, seconds
 from redoubt_operator.plan.config.live_config import Difference
 from redoubt_operator.plan.core.conditions import (
@@ -35,14 +33,11 @@ from redoubt_operator.plan.core.conditions import (
 )
 from redoubt_operator.plan.core.draft import Draft
 from redoubt_operator.plan.core.jobs import Phase
-from redoubt_operator.plan.core.messages import abridged, counted, named, sentences
+from redoubt_operator.plan.core.messages import abridged, named, sentences
 from redoubt_operator.plan.core.view import ClusterView
 from redoubt_operator.plan.durability.report import durability_healthy
 from redoubt_operator.plan.failover.unwritable_master import masters_writable
-from redoubt_operator.plan.members.member_count import is_outdated, members_wanted
 from redoubt_operator.plan.network.endpoints import counts_as_ready, endpoints_requeue_s, missing_endpoints
-from redoubt_operator.plan.owned.volumes import expanding_claims
-from redoubt_operator.plan.rollout.maintenance import deferred_work
 from redoubt_operator.plan.sites.group import is_standby
 from redoubt_operator.plan.sites.report import site_readiness
 from redoubt_operator.plan.status.health_conditions import evicting, memory_healthy, persistence_healthy
@@ -81,9 +76,6 @@ def cluster_conditions(
         ready = replace(ready, message=f"This is a read-only standby site. {ready.message}")
     return (
         ready,
-        # kstatus uses the first true condition of these two. Stalled must win, because waiting does not help.
-        _stalled(draft),
-        _reconciling(spec, view, draft, differences, ready),
         covered,
         replication,
         memory_healthy(spec, view),
@@ -126,83 +118,6 @@ def _ready(covered: Condition, replication: Condition, checks: tuple[Condition, 
         if one.status != "True":
             return Ready.relay("False", one.reason, one.message)
     return Ready.SERVING(f"{covered.message} {replication.message}")
-
-
-def _reconciling(
-    spec: ClusterSpec,
-    view: ClusterView,
-    draft: Draft,
-    differences: tuple[Difference, ...],
-    ready: Condition,
-) -> Condition:
-    if draft.is_planning:
-        message = "The operator is planning the slot migrations."
-        return Reconciling.PLANS_MOVES(message)
-    outdated = [one for one in view.servers if one.is_staying and is_outdated(view, one)]
-    if ready.status != "True":
-        return Reconciling.REPAIRING(ready.message)
-    if outdated:
-        # The number of Pods would rise and fall with additional and terminating members.
-        total = max(len(outdated), len(view.shards) * spec.members_per_shard)
-        message = f"A rolling update has {len(outdated)} of {total} Pods left to replace."
-        return Reconciling.ROLLING(message)
-    if view.pods_resizable:
-        message = f"Resizing {len(view.pods_resizable)} of {len(view.servers)} Pods in place."
-        return Reconciling.RESIZING(message)
-    if expanding := expanding_claims(spec, view):
-        return Reconciling.RESIZING(f"Expanding {counted(len(expanding), 'volume')} to spec.storage.size.")
-    moving = progress((draft.journal or view.journal).moves)
-    if moving:
-        return Reconciling.SLOTS_MOVE(moving)
-    if scaling := _scaling(spec, view, draft):
-        return Reconciling.SHARDS_CHANGE(scaling)
-    if view.member_move is not None:
-        return Reconciling.MEMBERS_CHANGE(
-            f"Moving a member of shard {view.member_move.shard} to another node."
-        )
-    wrong = [one for one in view.shards if len(one.servers) != members_wanted(spec, view, one)]
-    if indexes := sorted({shard.index for shard in wrong} | draft.busy | view.surge.shards):
-        message = f"Members are changing in {named('shard', indexes)}."
-        return Reconciling.MEMBERS_CHANGE(message)
-    if any(one.found is not None or one.directive not in spec.config for one in differences):
-        return Reconciling.CONFIG_CHANGES("Applying configuration changes.")
-    if awaiting := [one.pod.name for one in view.servers if draft.awaits_address(one)]:
-        return Reconciling.CONFIG_CHANGES(f"Waiting for the stable address of {named('Pod', awaiting)}.")
-    if any(one.reason == INVALID_SPEC for one in draft.blockers):
-        return Reconciling.INVALID_SPEC("The cluster runs its last valid spec.")
-    if any(one.reason is BlockerReason.MEMORY_TOO_SMALL for one in draft.blockers):
-        return Reconciling.RESIZING("The reduction of memory waits until the data fits.")
-    if deferred := deferred_work(view, draft):
-        return Reconciling.MAINTENANCE_PENDING(deferred)
-    if differences or spec.config_mistakes:
-        return Reconciling.SETTLED("Only ignored directives differ from the spec.")
-    return Reconciling.SETTLED("The cluster matches the spec.")
-
-
-def _scaling(spec: ClusterSpec, view: ClusterView, draft: Draft) -> str:
-    """Describe a change of the shard count while no slots are migrating, or return ""."""
-    joining = [str(one.index) for one in view.shards if one.is_empty and not one.is_leaving]
-    changing = joining or [str(one.index) for one in view.shards if one.is_leaving and not one.is_empty]
-    if changing and is_standby(spec, view):
-        return f"Waiting for the primary site to move the slots of {named('shard', changing)}."
-    if joining:
-        return f"Adding {named('shard', joining)}. The new members are starting and syncing."
-    going = [one for one in view.shards if one.is_leaving]
-    if going:
-        what = named("shard", [one.index for one in going])
-        is_going = all(one.index in draft.removing for one in going)
-        return f"Removing {what}." if is_going else f"Waiting to migrate the slots out of {what}."
-    target = (draft.journal or view.journal).target_shards
-    if target is not None and target != spec.shards:
-        return f"Resharding from {target} to {counted(spec.shards, 'shard')}."
-    return ""
-
-
-def _stalled(draft: Draft) -> Condition:
-    stalling = next((one for one in draft.blockers if one.is_stalling), None)
-    if stalling is None:
-        return Stalled.NOT_BLOCKED("No manual action is required.")
-    return Stalled.relay("True", stalling.reason.value, sentences(stalling.evidence, stalling.hint))
 
 
 def _replication_healthy(spec: ClusterSpec, view: ClusterView) -> Condition:

@@ -45,6 +45,7 @@ from redoubt_operator.plan.owned.volumes import provisioned_size
 from redoubt_operator.plan.placement.fault_tolerance import fault_tolerant
 from redoubt_operator.plan.placement.member_moves import describe_member_moves
 from redoubt_operator.plan.rollout.maintenance import describe_maintenance, maintenance_warnings
+from redoubt_operator.plan.rollout.passing_refusals import REMOVAL_FIELD, last_pod_removal
 from redoubt_operator.plan.rollout.surge import describe_surge
 from redoubt_operator.plan.rollout.surge_capacity import surge_note
 from redoubt_operator.plan.scaling.hibernation import (
@@ -66,6 +67,7 @@ from redoubt_operator.plan.status.events import status_events, warning_events
 from redoubt_operator.plan.status.password_status import describe_auth, password_applied
 from redoubt_operator.plan.status.shard_table import METRICS_PERIOD_S, memory_column, shard_rows
 from redoubt_operator.plan.status.user_status import describe_users, users_applied
+from redoubt_operator.plan.status.verdict import with_verdict
 from redoubt_operator.plan.status.write_status import writable
 from redoubt_operator.plan.tls.certificates import tls_conditions
 from redoubt_operator.resource.durability_mistakes import durability_warnings
@@ -91,15 +93,9 @@ def build_status(
 ) -> tuple[dict[str, Any], tuple[RecordEvent, ...]]:
     """Return the complete status and the Events that report its changes."""
     seen, kept = view.seen, kept_copies(spec, view, now_s)
-    conditions = (
-        *with_hibernation_conditions(
-            (
-                *cluster_conditions(spec, view, draft, differences, is_paused, now_s),
-                fault_tolerant(spec, view),
-            ),
-            view,
-            draft,
-        ),
+    aspects = (
+        *cluster_conditions(spec, view, draft, differences, is_paused, now_s),
+        fault_tolerant(spec, view),
         *writable(spec, view, draft),
         password_applied(spec, view, now_s),
         *members_authenticated(view),
@@ -108,6 +104,9 @@ def build_status(
         *archive_conditions(spec, view, draft),
         *site_conditions(spec, view, draft),
         *copies_kept(view, kept, draft),
+    )
+    conditions = with_hibernation_conditions(
+        with_verdict(spec, view, draft, differences, aspects), view, draft
     )
     flipped = any(
         one.type in MEASURED and previous_condition(seen, one.type).get("status") not in (None, one.status)
@@ -179,6 +178,7 @@ def _optional_fields(
         "pausedUpdate": view.update_pause,
         "memberMoves": describe_member_moves(view, draft),
         "surge": describe_surge(view),
+        REMOVAL_FIELD: last_pod_removal(view, now_s),
         "volumeSize": provisioned_size(view),
         "replacedVolumes": replaced_volumes(view),
         "lastFailover": _last_failover(seen),

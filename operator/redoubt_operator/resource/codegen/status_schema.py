@@ -132,6 +132,7 @@ def _stored_spec_schemas() -> Schema:
         "lastValidSpec": text("The last valid spec as JSON, which stays in effect while `spec` is invalid."),
         "volumeSize": text("Size of the smallest volume, or `0` until every member has a volume.")
         | {"maxLength": 64},
+        "lastPodRemovedAt": text("Time when a member's Pod last disappeared."),
         "lastWorkingSpec": text(
             "The spec before a rolling update as JSON. New Pods use its template if the update halts."
         ),

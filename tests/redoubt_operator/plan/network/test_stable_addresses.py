@@ -191,6 +191,9 @@ def test_a_name_is_advertised_once_its_server_has_loaded_the_certificate() -> No
 def test_a_provided_certificate_without_the_names_is_reported() -> None:
     world = World(SMALL | STABLE | {"tls": {"mode": "Required", "certificateSecretName": "own"}})
     world.certificates.write("own", "company", world.now_s)
+    world.converge()
+    secrets = world.certificates.secrets
+    secrets["demo-tls"] = replace(secrets["demo-tls"], fingerprint="loaded")
     report(world, world.hosts, certificate="loaded")
     world.converge()
     assert "does not cover demo-node-0-0.default.svc" in blockers(world)["NoStableAddress"]

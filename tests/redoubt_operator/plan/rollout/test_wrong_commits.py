@@ -23,6 +23,8 @@ class Namespace(Judge):
     def __init__(self, **spec):
         super().__init__({**SMALL, "shards": 1, **spec})
         self.pods_max, self.loaded_certificate = 100, ""
+        self.over_quota = set()  # Kinds for which the quota has no room at all.
+        self.quota_delay_s, self.removals_s = 0, []  # A removed Pod still counts for this long.
 
     def _member(self, host, told_names, users):
         member = super()._member(host, told_names, users)
@@ -34,8 +36,14 @@ class Namespace(Judge):
         )
 
     def _ask_api(self, action):
-        self.api_refuses = {"Pod": "exceeded quota: pods"} if len(self.hosts) >= self.pods_max else {}
+        pods = len(self.hosts) + sum(self.now_s - one < self.quota_delay_s for one in self.removals_s)
+        kinds = self.over_quota | ({"Pod"} if pods >= self.pods_max else set())
+        self.api_refuses = dict.fromkeys(kinds, "exceeded quota: all")
         super()._ask_api(action)
+
+    def _remove(self, name):
+        self.removals_s.append(self.now_s)
+        super()._remove(name)
 
     def _create_claim(self, manifest):
         super()._create_claim(manifest)
