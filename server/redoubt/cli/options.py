@@ -267,13 +267,18 @@ def apply_uri(options: Options, uri: str) -> None:
 
 
 def resolve_uri_word(options: Options) -> None:
-    """Use the word in redis://word@host as the password, as redis-cli does, unless there is another password.
+    """Use the word in redis://word@host as the password, as redis-cli does, unless an option supplies one.
 
-    With another password, the word stays the user name, because released versions log in that way.
+    Released versions log in with the word as the user name and with REDISCLI_AUTH. That login comes second,
+    because the server writes the user name of a failed login to ACL LOG.
     """
-    if options.uri_word and not (options.password or options.is_password_given or options.asks_password):
-        options.user, options.password = options.named_user, options.uri_word
+    if not options.uri_word or options.is_password_given or options.asks_password:
+        return
+    if not options.password:
         options.is_password_given = True
+    elif options.password != options.uri_word:
+        options.logins = [(options.named_user, options.uri_word), (options.user, options.password)]
+    options.user, options.password = options.named_user, options.uri_word
 
 
 def check(options: Options) -> None:

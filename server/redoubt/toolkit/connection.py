@@ -16,6 +16,7 @@ import socket
 import struct
 import sys
 from collections.abc import Callable
+from dataclasses import replace
 from typing import Any, Final
 
 from redoubt.resp.decoder import NEED_MORE, ReplyDecoder
@@ -77,7 +78,7 @@ class Client:
             self.exchange([b"REDOUBT", b"RESERVE"])  # Other servers reply with a harmless error.
         self.unrestored = []
         for name, words in self.handshake().items():
-            reply = self.exchange(words)
+            reply = self.log_in() if name == "AUTH" else self.exchange(words)
             if not isinstance(reply, ErrorReply):
                 self.required.add(name)
                 continue
@@ -85,6 +86,19 @@ class Client:
             print(f"{shown} failed: {reply.text.decode(errors='replace')}", file=sys.stderr)
             if name in self.required:
                 self.unrestored.append(name)
+
+    def log_in(self) -> Any:
+        """Send AUTH and return the reply. The first login that works is used for all later connections."""
+        logins = self.options.logins
+        commands = [auth_command(replace(self.options, logins=[one])) for one in logins]
+        if self.credentials not in commands:  # The login is unambiguous, or the user has since run AUTH.
+            return self.exchange(self.credentials)
+        for login, words in zip(logins, commands, strict=True):
+            reply = self.exchange(words)
+            if not isinstance(reply, ErrorReply):
+                logins[:], self.credentials = [login], words
+                break
+        return reply
 
     def handshake(self) -> dict[str, list[bytes]]:
         """Return the commands that set up a new connection, by name and in order."""
@@ -247,7 +261,7 @@ class Client:
 
 def auth_command(options: ConnectionOptions) -> list[bytes]:
     """Return the AUTH command for the options, or an empty list without a password."""
-    if not options.password:
+    user, password = options.login()
+    if not password:
         return []
-    user = [os.fsencode(options.user)] if options.user else []
-    return [b"AUTH", *user, os.fsencode(options.password)]
+    return [b"AUTH", *([os.fsencode(user)] if user else []), os.fsencode(password)]

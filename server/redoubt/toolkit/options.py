@@ -6,7 +6,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 
 @dataclass(slots=True)
@@ -21,6 +21,9 @@ class ConnectionOptions:
     password: str = ""
     password_file: str = ""  # The transfer tools read this file again for each connection.
     user: str = ""
+    # If the user and the password are ambiguous, the pairs to try instead. The first pair that works removes
+    # the others, also from the copies of these options, which share the list.
+    logins: list[tuple[str, str]] = field(default_factory=list)
     database: int = 0
     protocol: int = 0  # 2 or 3 if the user chose a RESP version.
     cluster: bool = False  # Follow MOVED and ASK redirections.
@@ -33,3 +36,7 @@ class ConnectionOptions:
     insecure: bool = False
     certificate: str = ""
     private_key: str = ""
+
+    def login(self) -> tuple[str, str]:
+        """Return the user and the password to send."""
+        return self.logins[0] if self.logins else (self.user, self.password)

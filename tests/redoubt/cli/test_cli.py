@@ -149,6 +149,24 @@ def test_commands_after_a_disconnect_in_multi_are_not_retried(server: ServerProc
 
 
 @pytest.mark.process
+def test_a_password_in_a_uri_is_never_sent_as_a_user_name() -> None:
+    with server_process("--requirepass", "s3cret") as process:
+
+        def ask(word: str, variable: str, *words: str) -> tuple[bytes, bytes, int]:
+            uri = f"redis://{word}@127.0.0.1:{process.port}"
+            return run(OURS, ["-u", uri, *words], extra={"REDISCLI_AUTH": variable})
+
+        for variable in ("s3cret", "of another server"):
+            assert ask("s3cret", variable, "ACL", "WHOAMI") == (b"default\n", b"", 0)
+        assert ask("s3cret", "s3cret", "ACL", "LOG")[0].strip() == b""
+
+        ask("s3cret", "s3cret", "ACL", "SETUSER", "bob", "on", ">of bob", "+@all")
+        assert ask("bob", "of bob", "ACL", "WHOAMI") == (b"bob\n", b"", 0), "the login of released versions"
+        assert b"WRONGPASS" in ask("outdated", "outdated", "PING")[1]
+        assert b"outdated" not in ask("s3cret", "s3cret", "ACL", "LOG")[0]
+
+
+@pytest.mark.process
 def test_the_cli_connects_by_unix_socket_and_by_uri(tmp_path: Path) -> None:
     path = f"{tmp_path}/redoubt.sock"
     with server_process("--unixsocket", path, "--requirepass", "pä ss") as process:
@@ -188,7 +206,7 @@ def test_a_command_may_have_words_that_look_like_options() -> None:
         ("-u redis://word@h --user bob", "", ("bob", "word")),
         ("-u redis://word@h -a secret", "", ("word", "secret")),
         ("-a secret -u redis://word@h", "", ("word", "secret")),
-        ("-u redis://word@h", "secret", ("word", "secret")),
+        ("-u redis://word@h", "secret", ("", "word")),
         ("-u redis://word@h --askpass", "", ("word", "")),
         ("-u redis://word:@h", "", ("word", "")),
         ("-u redis://:secret@h", "", ("", "secret")),

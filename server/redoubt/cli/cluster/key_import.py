@@ -31,6 +31,7 @@ def import_keys(options: Options, cluster: Cluster) -> int:
         options,
         user=flags.get("--cluster-from-user", ""),
         password=flags.get("--cluster-from-pass", password),
+        logins=[],
     )
     try:
         source = node_at(source_options, flags["--cluster-from"])

@@ -41,10 +41,9 @@ def parse_migrate_options(options: Options) -> MigrateOptions:
     """Build the MIGRATE options from the command line. Raises ClusterError."""
     flags = options.mode_options
     credentials: tuple[str, ...] = ()
-    if options.password:
-        credentials = (
-            ("AUTH2", options.user, options.password) if options.user else ("AUTH", options.password)
-        )
+    user, password = options.login()
+    if password:
+        credentials = ("AUTH2", user, password) if user else ("AUTH", password)
     return MigrateOptions(
         parse_count(flags.get("--cluster-timeout", str(MIGRATE_TIMEOUT_MS))),
         parse_count(flags.get("--cluster-pipeline", str(PIPELINE_KEYS))),
