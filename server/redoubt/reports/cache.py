@@ -60,6 +60,7 @@ def cache_fields(state: ServerState) -> Fields:
     fields.append(("evicted_key_idle_ms_last", statistics.evicted_idle_ms_last))
     fields.append(("dataset_growth_bytes", state.maintenance.growth.grown_bytes))
     fields.append(("dataset_growth_seconds", state.maintenance.growth.period_ms // 1000))
+    fields.append(("dataset_steady_growth_bytes", state.maintenance.growth.steady_bytes()))
     return fields
 
 

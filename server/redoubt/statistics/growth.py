@@ -9,6 +9,7 @@ from typing import Final
 
 STEP_MS: Final = 30_000
 STEPS: Final = 60
+PARTS: Final = 3  # A single load can touch two parts of the history, unless it lasts as long as a whole part.
 
 
 class Growth:
@@ -25,6 +26,14 @@ class Growth:
         self.period_ms = now_ms - self._sizes[0][0]
         self.grown_bytes = size_bytes - self._sizes[0][1]
         self.due_ms = now_ms + STEP_MS
+
+    def steady_bytes(self) -> int:
+        """Return the growth in `period_ms` at the rate of the period's slowest third."""
+        steps = len(self._sizes) - 1
+        if steps < PARTS:
+            return 0
+        sizes = [self._sizes[steps * part // PARTS][1] for part in range(PARTS + 1)]
+        return PARTS * min([sizes[part + 1] - sizes[part] for part in range(PARTS)])
 
     def clear(self) -> None:
         """Start again, because loaded keys are no growth."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from random import Random
 
 import pytest
@@ -245,6 +246,24 @@ def test_a_model_with_another_hit_ratio_gives_no_estimate(modeled: float, mismat
     assert (curve.mismatch, not curve.ratios) == (mismatch, bool(mismatch))
 
 
+@pytest.mark.parametrize(
+    ("size_at", "steady_bytes"),
+    [
+        (lambda step: step * 1000, 60_000),
+        (lambda step: step // 10 * 10_000, 60_000),
+        (lambda step: 1000 * min(step, 35), 0),
+        (lambda step: 50_000 * (step > 58), 0),
+        (lambda step: 50_000 * (step > 20) + step, 60),
+    ],
+    ids=["even", "batches", "ended load", "recent load", "load and trickle"],
+)
+def test_a_single_load_is_no_steady_growth(size_at: Callable[[int], int], steady_bytes: int) -> None:
+    growth = Growth()
+    for step in range(61):
+        growth.add(step * 30_000, size_at(step))
+    assert growth.steady_bytes() == steady_bytes
+
+
 def test_the_growth_covers_the_last_half_hour() -> None:
     growth = Growth()
     for step in range(100):
@@ -255,3 +274,4 @@ def test_the_growth_covers_the_last_half_hour() -> None:
     harness.advance(32_000)
     found = client.info("cache")
     assert 6000 < int(found["dataset_growth_bytes"]) < 7000 and found["dataset_growth_seconds"] == "30"
+    assert found["dataset_steady_growth_bytes"] == "0"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import re
 import sys
 from concurrent.futures import ThreadPoolExecutor
 from random import Random
@@ -12,6 +13,7 @@ from typing import Any
 
 import pytest
 
+from redoubt.config.key_prefixes import KeyPrefixes
 from redoubt_operator.kubectl.arguments import read_arguments
 from redoubt_operator.kubectl.memory import command
 from redoubt_operator.kubectl.memory.findings import findings_of
@@ -65,7 +67,8 @@ def test_the_report_of_a_real_server(monkeypatch: pytest.MonkeyPatch) -> None:
     ]
     page = page_of(report)
     assert "6,001 keys" in page and "on 1 of 2 shards" in page and "Shard 1: NOPERM" in page
-    assert "~100%  {s}:*:cart" in page and "\x1b" not in page and not report["complete"]
+    assert re.search(r"~100%  \{s\}:\*:cart +\{s\}: +\{s\}:\d+:cart", page)
+    assert "\x1b" not in page and not report["complete"]
 
 
 @pytest.mark.parametrize(
@@ -120,6 +123,24 @@ def test_many_rare_words_are_ids_but_many_teams_are_not() -> None:
     assert found == teams | {b"user:*:cart", b"user:*:name", b"user:*:feed", b"*", b"ranks"}
 
 
+@pytest.mark.parametrize(
+    ("name", "prefix"),
+    [
+        (b":1:django.contrib.sessions.cache%x9", ":1:django.contrib.sessions."),
+        (b"user:1%d:cart", "user:"),
+        (b"order1%d", "order"),
+        (b"my app:%d", "my"),
+        (b"%d:cart", ""),
+    ],
+)
+def test_a_pattern_has_an_example_and_a_prefix_that_the_server_accepts(name: bytes, prefix: str) -> None:
+    profile = shard(0, 50)
+    profile.keys = [SampledKey(name % at, 9, 0, 0, "hash", 100, False, 1) for at in range(100)]
+    [row] = build_report([profile], 10)["prefixes"]
+    assert row["keyPrefix"] == prefix and KeyPrefixes().parse([prefix]) == tuple(prefix.split())
+    assert row["exampleKey"].encode() in {key.name for key in profile.keys}
+
+
 def shard(index: int, used_mib: int, slots: int = 100, **info: object) -> Profile:
     info = {"used_memory_values": used_mib * MIB, "maxmemory": 100 * MIB, **info}
     keys = [
@@ -136,6 +157,8 @@ GROWING = {"dataset_growth_bytes": 5 * MIB, "dataset_growth_seconds": 1800}
     ("profiles", "finding"),
     [
         ([shard(0, 50), shard(1, 52)], ""),
+        ([shard(0, 50, **GROWING, dataset_steady_growth_bytes=0)], ""),
+        ([shard(0, 50, **GROWING, dataset_steady_growth_bytes=MIB * 5 // 2)], "will be full in about 10h."),
         ([shard(0, 50, **GROWING | {"dataset_growth_seconds": 120})], ""),
         (
             [shard(0, 55), shard(1, 50, **GROWING)],

@@ -1,6 +1,6 @@
 """Print a memory report: the findings first, and then the tables behind them.
 
-A tilde marks each estimate. Names are in the last column, because they can be long.
+A tilde marks each estimate. Names are in the last columns, because they can be long.
 """
 
 from __future__ import annotations
@@ -39,6 +39,7 @@ def memory_page(report: Json, width: int | None) -> list[Text]:
         f"{report['shardCount']} shards. Skew: {report['skew']:.2f}"
     )
     table = lay_out(SHARD_COLUMNS, [_shard_row(one) for one in shards], width)
+    prefixes = [_prefix_row(one) for one in report["prefixes"]]
     lines = [
         Text(headline, style="bold"),
         *errors,
@@ -46,7 +47,7 @@ def memory_page(report: Json, width: int | None) -> list[Text]:
         Text(),
         *table.lines,
         *hidden_columns_line(table, width),
-        *_table("MEMORY|SHARE|KEYS|NO TTL|PREFIX", [_prefix_row(one) for one in report["prefixes"]]),
+        *_table("MEMORY|SHARE|KEYS|NO TTL|PATTERN|PREFIX|EXAMPLE", prefixes, names=3),
         *_table("MEMORY|SHARD|DB|TYPE|TTL|LARGEST KEYS", [_key_row(one) for one in report["largestKeys"]]),
         *_table("CPU|OF SHARD|SHARD|BUSIEST KEYS", [_hot_row(one) for one in report["busiestKeys"]]),
     ]
@@ -56,9 +57,10 @@ def memory_page(report: Json, width: int | None) -> list[Text]:
     return lines
 
 
-def _table(titles: str, rows: list[Row]) -> list[Text]:
-    *numbers, name = titles.split("|")
-    columns = [*(Column(title, is_right=True) for title in numbers), Column(name)]
+def _table(titles: str, rows: list[Row], names: int = 1) -> list[Text]:
+    """Lay out a table whose last columns hold names, and whose other columns hold numbers."""
+    words = titles.split("|")
+    columns = [Column(title, is_right=index < len(words) - names) for index, title in enumerate(words)]
     return [Text(), *lay_out(columns, rows, None).lines] if rows else []
 
 
@@ -74,7 +76,8 @@ def _shard_row(shard: Json) -> Row:
 def _prefix_row(row: Json) -> Row:
     size, share = format_size(row["bytes"]), f"{row['memoryPercent']:.0f}%"
     cells = (size, share, f"{row['keys']:,}", f"{row['noTtlPercent']:.0f}%")
-    return Row([*("~" * row["estimated"] + cell for cell in cells), row["prefix"] or EMPTY])
+    names = (row["prefix"] or EMPTY, row["keyPrefix"] or "-", row["exampleKey"] or "-")
+    return Row([*("~" * row["estimated"] + cell for cell in cells), *names])
 
 
 def _key_row(key: Json) -> Row:

@@ -10,6 +10,8 @@ from __future__ import annotations
 import re
 from collections import Counter, defaultdict
 from collections.abc import Sequence
+from itertools import takewhile
+from string import ascii_letters, digits
 from typing import Final
 
 SEGMENTS_MAX: Final = 8
@@ -23,6 +25,8 @@ _DELIMITER: Final = re.compile(rb"([:/|#{}]+)")
 _WORD: Final = re.compile(rb"[^0-9@]*|v[0-9]{1,2}|oauth2|i18n|l10n|s3|2fa")
 # The constant start of an ID, as in `sess_8f3a` and `order1042`. Hexadecimal digits are no such start.
 _STEM: Final = re.compile(rb"(?![a-fA-F]{4,}-)[A-Za-z]+[_.-](?!.*@)|(?![a-fA-F]+[0-9])[A-Za-z]+(?=[0-9]+$)")
+# What the directive key-prefixes accepts (redoubt/config/key_prefixes.py).
+_DECLARABLE: Final = re.compile(rb"[A-Za-z0-9_.:/{}@#=|+~-]{1,64}")
 
 
 def patterns_of(names: Sequence[bytes], notable: frozenset[bytes] = frozenset()) -> list[bytes]:
@@ -42,6 +46,18 @@ def patterns_of(names: Sequence[bytes], notable: frozenset[bytes] = frozenset())
                 if counts[one[index]] < keys_min and (index or one[0] not in kept):
                     one[index] = ID
     return [b"".join(one) for one in parts]
+
+
+def literal_prefix(pattern: bytes, names: Sequence[bytes]) -> str:
+    """Return the start that a pattern's names share, as a value for `key-prefixes`, or "".
+
+    The prefix can extend past a `*`, such as the constant version in Django's `:1:`. The first characters of
+    an ID can agree by chance, so the prefix then ends with a whole word.
+    """
+    equal = takewhile(lambda pair: pair[0] == pair[1], zip(min(names), max(names), strict=False))
+    shared = bytes(byte for byte, _ in equal).rstrip((ascii_letters + digits).encode())
+    found = _DECLARABLE.match(max(pattern.partition(ID)[0], shared, key=len))
+    return found[0].decode() if found else ""
 
 
 def escaped(name: bytes) -> str:

@@ -12,12 +12,13 @@ from heapq import nlargest
 from typing import Final
 
 from redoubt_operator.kube.resources import Json
-from redoubt_operator.kubectl.memory.patterns import escaped, patterns_of
+from redoubt_operator.kubectl.memory.patterns import escaped, literal_prefix, patterns_of
 from redoubt_operator.kubectl.memory.profile import Profile, SampledKey
 
 OTHER: Final = "(other)"
 NOTABLE_SHARE: Final = 0.01  # Of all keys' memory. Such a key gets its own row among the prefixes.
 GROWTH_S_MIN: Final = 600  # A shorter history is mostly the first load of the data.
+STEADY_GROWTH: Final = "dataset_steady_growth_bytes"
 
 
 def build_report(profiles: Sequence[Profile], rows: int) -> Json:
@@ -58,6 +59,9 @@ def _shard(profile: Profile) -> Json:
     indexes, maxmemory = number("search_used_memory_indexes"), number("maxmemory")
     period_s = number("dataset_growth_seconds")
     growth = number("dataset_growth_bytes") * 3600 // period_s if period_s >= GROWTH_S_MIN else None
+    # An older server does not tell a single load from lasting growth.
+    steady = number(STEADY_GROWTH if STEADY_GROWTH in profile.info else "dataset_growth_bytes")
+    is_filling = growth is not None and maxmemory > 0 and steady > 0
     free = max(maxmemory - dataset, 0)
     return {
         "shard": profile.shard,
@@ -74,7 +78,7 @@ def _shard(profile: Profile) -> Json:
         "fragmentationBytes": max(number("mem_fragmentation_bytes") - number("mem_replication_backlog"), 0),
         "growthBytesPerHour": growth,
         "growthPeriodSeconds": period_s,
-        "secondsUntilFull": free * 3600 // growth if maxmemory and growth and growth > 0 else None,
+        "secondsUntilFull": free * period_s // steady if is_filling else None,
         "largestSlot": _largest_slot(profile.keys),
     }
 
@@ -102,15 +106,23 @@ def _prefixes(keys: list[SampledKey], rows: int) -> list[Json]:
     for pattern, key in zip(patterns_of([key.name for key in keys], notable), keys, strict=True):
         groups[pattern].append(key)
     ranked = sorted(groups.items(), key=lambda one: (-_bytes(one[1]), one[0]))
-    shown = [(escaped(pattern), own) for pattern, own in ranked[:rows]]
+    shown = [(_names(pattern, own), own) for pattern, own in ranked[:rows]]
     if rest := [key for _, own in ranked[rows:] for key in own]:
-        shown.append((OTHER, rest))
+        shown.append(({"prefix": OTHER, "keyPrefix": "", "exampleKey": ""}, rest))
     # Even a row of certain keys can lack smaller keys that the sample has passed over.
     is_estimate = any(key.weight != 1 for key in keys)
     return [
-        {"prefix": name, "memoryPercent": percent(_bytes(own), total), **_sums(own), "estimated": is_estimate}
-        for name, own in shown
+        {**names, "memoryPercent": percent(_bytes(own), total), **_sums(own), "estimated": is_estimate}
+        for names, own in shown
     ]
+
+
+def _names(pattern: bytes, keys: list[SampledKey]) -> Json:
+    return {
+        "prefix": escaped(pattern),
+        "keyPrefix": literal_prefix(pattern, [key.name for key in keys]),
+        "exampleKey": escaped(max(keys, key=lambda key: key.size_bytes).name),
+    }
 
 
 def _sums(keys: list[SampledKey]) -> Json:
