@@ -103,6 +103,7 @@ from redoubt_operator.model.observation import (
     ClusterMeta,
     ForeignObject,
     Observation,
+    Unknown,
 )
 from redoubt_operator.observe.observer import ObservationResult
 from redoubt_operator.resource.directives import STABLE_ADDRESSES
@@ -267,7 +268,7 @@ class Executor:
             self._metrics.actions.labels(name, "done").inc()
             if is_changed:
                 log.info(name, extra=details | {"because": action.because})
-                event = _event_of(action)
+                event = _event_of(action, observed.seen)
                 if event is None:
                     self._listener.on_action(key, "Step", name, action.because)
                 else:
@@ -369,10 +370,18 @@ def _object_of(action: Action, meta: ClusterMeta) -> str:
     )
 
 
-def _event_of(action: Action) -> tuple[Literal["Normal", "Warning"], str] | None:
-    """Return the type and reason of an action's Event. Each new Pod changes all servers' stable addresses."""
-    is_routine = isinstance(action, SetConfig) and STABLE_ADDRESSES in dict(action.directives)
-    return None if is_routine else _EVENTS.get(type(action))
+def _event_of(action: Action, seen: Observation) -> tuple[Literal["Normal", "Warning"], str] | None:
+    """Return the type and reason of an action's Event, if the action is worth one."""
+    if isinstance(action, SetConfig) and _is_part_of_start(action, seen):
+        return None
+    return _EVENTS.get(type(action))
+
+
+def _is_part_of_start(action: SetConfig, seen: Observation) -> bool:
+    """Every start sets directives: on the member before it is ready, and the stable addresses on all."""
+    pods = () if isinstance(seen.pods, Unknown) else seen.pods
+    is_starting = any(one.uid == action.target.uid and not one.is_ready for one in pods)
+    return is_starting or STABLE_ADDRESSES in dict(action.directives)
 
 
 def _subject(action: Action) -> dict[str, str]:

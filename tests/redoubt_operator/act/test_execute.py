@@ -6,7 +6,7 @@ import asyncio
 import base64
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 import pytest
@@ -44,6 +44,7 @@ from redoubt_operator.model.keyring import Keyring
 from redoubt_operator.model.names import PORT_CLIENT
 from redoubt_operator.model.observation import ClusterMeta, Observation
 from redoubt_operator.model.slots import SlotRange
+from redoubt_operator.observe import projection
 from redoubt_operator.observe.observer import ObservationResult
 from redoubt_operator.servers.connections import Address, ConnectionPool
 from redoubt_operator.telemetry.metrics import Metrics
@@ -290,6 +291,20 @@ def test_boundaries_lie_before_and_after_each_action() -> None:
             gone = DeletePod("cache-0-1", "another uid", "1", BECAUSE, shard=0)
             await w.do(CreatePod(pod_manifest("cache-0-0"), BECAUSE, shard=0), gone)
             assert w.boundaries == [("CreatePod", "before"), ("CreatePod", "after"), ("DeletePod", "before")]
+
+    run(scenario())
+
+
+@pytest.mark.parametrize(("is_ready", "reasons"), [(False, []), (True, ["ConfigChanged"])])
+def test_the_configuration_of_a_starting_member_is_no_event(is_ready: bool, reasons: list[str]) -> None:
+    async def scenario() -> None:
+        async with world() as w, server() as fake:
+            fake.replies["CONFIG SET"] = OK
+            action = SetConfig(await w.see(fake), (("memory-limit", "100"),), BECAUSE)
+            pod = projection.pod(w.api.put(f"{PODS}/cache-0-0", pod_manifest("cache-0-0")))
+            seen = replace(LOOK.seen, pods=(replace(pod, uid="uid-1", is_ready=is_ready),))
+            assert await w.executor.run((action,), replace(LOOK, seen=seen)) == []
+            assert (len(fake.asked("CONFIG", "SET")), w.reasons()) == (1, reasons)
 
     run(scenario())
 

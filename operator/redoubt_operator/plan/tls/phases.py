@@ -75,7 +75,7 @@ def reconcile_tls_phase(spec: ClusterSpec, view: ClusterView, draft: Draft) -> t
         if not found:
             continue
         differences += found
-        because = "; ".join(str(one) for one in found)
+        because = " ".join(str(one) for one in found)
         pairs = tuple((one.directive, one.wanted) for one in found)
         draft.actions.append(SetConfig(target(server), pairs, because, server.shard))
         draft.requeue(SOON_S)
