@@ -39,6 +39,21 @@ def fields(reply: Reply) -> dict[bytes, Reply]:
     return dict(zip(reply[::2], reply[1::2], strict=True))
 
 
+def test_a_user_without_permissions_finds_the_master_but_reaches_no_data_and_no_client() -> None:
+    harness = Harness(*WORDS)
+    admin, client = harness.connect(), harness.connect(kind=LISTEN_SENTINEL)
+    assert admin.ask("CLUSTER", "ADDSLOTSRANGE", 0, 16383) == OK
+    assert admin.ask("ACL", "SETUSER", "nobody", "on", ">word", "resetchannels", "-@all") == OK
+    assert client.ask("AUTH", "nobody", "word") == OK
+    assert client.ask("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "shop") == [b"10.0.0.1", b"7001"]
+    assert not client.info("keyspace")
+    for words, code in ((("CLIENT", "LIST"), b"NOPERM"), (("GET", "key"), b"ERR unknown command")):
+        reply = client.ask(*words)
+        assert isinstance(reply, ErrorReply) and reply.text.startswith(code)
+    assert client.ask("PSUBSCRIBE", "*") == [b"psubscribe", b"*", 1]
+    assert admin.ask("PUBLISH", "orders", "secret") == 0
+
+
 def test_the_master_is_found_by_its_name() -> None:
     client = asking()
     assert client.ask("SENTINEL", "get-master-addr-by-name", "shop") == [b"10.0.0.1", b"7001"]
