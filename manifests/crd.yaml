@@ -2778,17 +2778,17 @@ spec:
               identity:
                 type: object
                 description: Whether the cluster is an original or a restored copy.
+                x-kubernetes-preserve-unknown-fields: true
                 properties:
                   uid:
                     type: string
-                    description: UID of the resource to which these fields apply.
+                    description: UID of the described resource.
                   installation:
                     type: string
                     description: UID of the operator's Lease at the first reconcile.
                   copiedFrom:
                     type: string
-                    description: '`NAMESPACE/INSTALLATION` of the original, or `unknown`. Present only
-                      in a copy.'
+                    description: In a copy, the original's `NAMESPACE/INSTALLATION`, or `unknown`.
               openSlots:
                 type: array
                 description: Slots that a manual `CLUSTER SETSLOT` left in the importing or migrating
@@ -3026,7 +3026,7 @@ spec:
                 description: Highest `maxmemory` usage of any member, such as `41%`.
               figuresChangedAt:
                 type: string
-                description: Time when the member metrics in `shards` were last updated.
+                description: Time of the member metrics in `shards`.
               conditions:
                 type: array
                 description: Conditions of the cluster. Ready, Reconciling and Stalled follow the kstatus
@@ -3289,14 +3289,14 @@ spec:
                   type: string
               lastValidSpec:
                 type: string
-                description: The last valid spec as JSON, which stays in effect while `spec` is invalid.
+                description: The last valid spec as JSON, in effect while `spec` is invalid.
               volumeSize:
                 type: string
                 description: Size of the smallest volume, or `0` until every member has a volume.
                 maxLength: 64
               lastPodRemovedAt:
                 type: string
-                description: Time when a member's Pod last disappeared.
+                description: Time of the last Pod removal.
               lastWorkingSpec:
                 type: string
                 description: The spec before a rolling update as JSON. New Pods use its template if the
@@ -6250,17 +6250,17 @@ spec:
               identity:
                 type: object
                 description: Whether the cluster is an original or a restored copy.
+                x-kubernetes-preserve-unknown-fields: true
                 properties:
                   uid:
                     type: string
-                    description: UID of the resource to which these fields apply.
+                    description: UID of the described resource.
                   installation:
                     type: string
                     description: UID of the operator's Lease at the first reconcile.
                   copiedFrom:
                     type: string
-                    description: '`NAMESPACE/INSTALLATION` of the original, or `unknown`. Present only
-                      in a copy.'
+                    description: In a copy, the original's `NAMESPACE/INSTALLATION`, or `unknown`.
               openSlots:
                 type: array
                 description: Slots that a manual `CLUSTER SETSLOT` left in the importing or migrating
@@ -6498,7 +6498,7 @@ spec:
                 description: Highest `maxmemory` usage of any member, such as `41%`.
               figuresChangedAt:
                 type: string
-                description: Time when the member metrics in `shards` were last updated.
+                description: Time of the member metrics in `shards`.
               conditions:
                 type: array
                 description: Conditions of the cluster. Ready, Reconciling and Stalled follow the kstatus
@@ -6761,14 +6761,14 @@ spec:
                   type: string
               lastValidSpec:
                 type: string
-                description: The last valid spec as JSON, which stays in effect while `spec` is invalid.
+                description: The last valid spec as JSON, in effect while `spec` is invalid.
               volumeSize:
                 type: string
                 description: Size of the smallest volume, or `0` until every member has a volume.
                 maxLength: 64
               lastPodRemovedAt:
                 type: string
-                description: Time when a member's Pod last disappeared.
+                description: Time of the last Pod removal.
               lastWorkingSpec:
                 type: string
                 description: The spec before a rolling update as JSON. New Pods use its template if the

@@ -38,7 +38,11 @@ from redoubt_operator.plan.copies.ledger import record_data_loss, record_discard
 from redoubt_operator.plan.copies.report import report_deleted_volumes
 from redoubt_operator.plan.copies.retention import expire_copies
 from redoubt_operator.plan.core.draft import WAITING_S, Draft
-from redoubt_operator.plan.core.origin import may_replace_original, without_sites_of_original
+from redoubt_operator.plan.core.origin import (
+    may_replace_original,
+    starts_from_snapshots,
+    without_sites_of_original,
+)
 from redoubt_operator.plan.core.view import ClusterView, Shard
 from redoubt_operator.plan.core.view_builder import build_view
 from redoubt_operator.plan.durability.blockers import has_proof, report_blocked_master, report_missing_proof
@@ -130,9 +134,9 @@ def plan(
     if isinstance(spec, InvalidSpec):
         invalid = build_invalid_status(spec, seen, now_s)
         return _with_status(Draft(requeue_after_s=IDLE_S), seen, invalid, IDLE_S)
+    seen = without_earlier_refusals(seen)
     if isinstance(seen.pods, Unknown) or isinstance(seen.claims, Unknown):
         return Plan((), None, WAITING_S)
-    seen = without_earlier_refusals(seen)
     spec, origin, too_small = with_enough_memory(spec, origin, seen, seen.pods, seen.claims)
     step = next_topology_step(spec, seen, seen.claims)
     spec = without_sites_of_original(step.spec, seen)
@@ -268,8 +272,9 @@ def _repair_shard(
     if not delete_unused_claims(spec, view, shard, draft):
         create_missing_pods(spec, view, shard, draft, now_s)
     delete_replaced_volumes(spec, shard, draft)
-    if is_overridden:
-        if waive_proof(view, shard, draft) and shard.master is None:
+    if is_overridden or (shard.was_formed and shard.is_synchronous and starts_from_snapshots(view, shard)):
+        why = "as requested" if is_overridden else "because this cluster is a restored copy"
+        if waive_proof(view, shard, draft, why) and shard.master is None:
             promote(spec, view, shard, draft, now_s, is_waived=True)
     elif shard.master is not None:
         report_blocked_master(view, shard, draft, now_s)

@@ -6,18 +6,40 @@ their own home. The status keeps the decision, so a lost Secret or Lease never t
 
 A copy gives its scheduled backups other names, and does not act as a site. Member authentication and the
 ownership of archive timelines do not depend on this decision.
+
+A copy also ignores the requests that it has inherited as annotations. Its volumes are snapshots, which can
+never prove that they have the original's last write, so each synchronous shard first starts without a proof.
 """
 
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any, Final
 
-from redoubt_operator.model.names import ANNOTATION_ORIGINAL
+from redoubt_operator.model.names import (
+    ANNOTATION_ACCEPT_DATA_LOSS,
+    ANNOTATION_FORCE_PROMOTION,
+    ANNOTATION_ORIGINAL,
+    ANNOTATION_REBALANCE,
+    ANNOTATION_RESYNC,
+    ANNOTATION_SWITCHOVER,
+)
 from redoubt_operator.model.observation import ClusterMeta, Observation, Unknown
+from redoubt_operator.plan.core.view import ClusterView, Shard
 from redoubt_operator.resource.spec import ClusterSpec
 
 FIELD: Final = "identity"
 UNKNOWN_HOME: Final = "unknown"  # Older operators did not record the home.
+REQUESTS: Final = (
+    ANNOTATION_ACCEPT_DATA_LOSS,
+    ANNOTATION_FORCE_PROMOTION,
+    ANNOTATION_REBALANCE,
+    ANNOTATION_RESYNC,
+    ANNOTATION_SWITCHOVER,
+)
+"""The annotations whose values are each handled once."""
+REQUEST_LENGTH_MAX: Final = 200  # The status repeats the annotation.
+INHERITED_FIELD: Final = "inheritedRequests"
+UNSTARTED_FIELD: Final = "unstartedShards"
 
 
 def copied_from(seen: Observation) -> str:
@@ -54,6 +76,19 @@ def without_sites_of_original(spec: ClusterSpec, seen: Observation) -> ClusterSp
     return replace(spec, sites=None) if spec.sites is not None and copied_from(seen) else spec
 
 
+def pending_request(seen: Observation, annotation: str) -> str:
+    """Return the value of one of `REQUESTS`, or "" if the request was meant for the original."""
+    request = seen.meta.annotations.get(annotation, "").strip()
+    is_inherited = request and _inherited_requests(seen).get(annotation) == request[:REQUEST_LENGTH_MAX]
+    return "" if is_inherited else request
+
+
+def starts_from_snapshots(view: ClusterView, shard: Shard) -> bool:
+    """Return whether a shard of a copy has all of its volumes, and has never had a master of its own."""
+    unstarted = _decided(view.seen.status, view.seen.meta.uid).get(UNSTARTED_FIELD, ())
+    return shard.index in unstarted and shard.is_complete and not shard.has_proven_master
+
+
 def recorded_home(seen: Observation) -> str:
     """Return the annotation of the password record. A copy stays a copy if it is applied again."""
     return copied_from(seen) or _home(seen.meta)
@@ -74,6 +109,19 @@ def describe_identity(seen: Observation) -> Mapping[str, Any]:
     return {name: value for name, value in fields.items() if value}
 
 
+def describe_inheritance(view: ClusterView) -> Mapping[str, Any]:
+    """Return the further fields of a copy's `status.identity`. They outlast a declaration as the original."""
+    seen = view.seen
+    decided = _decided(seen.status, seen.meta.uid)
+    if not decided and "copiedFrom" not in describe_identity(seen):
+        return {}
+    unstarted = [one.index for one in view.shards if not one.has_proven_master]
+    if decided:
+        unstarted = [one for one in unstarted if one in decided.get(UNSTARTED_FIELD, ())]
+    fields = {INHERITED_FIELD: dict(_inherited_requests(seen)), UNSTARTED_FIELD: unstarted}
+    return {name: value for name, value in fields.items() if value}
+
+
 def copy_note(seen: Observation) -> str:
     """Return the entry of `status.notes` for a copy, or ""."""
     if "copiedFrom" not in describe_identity(seen):
@@ -82,6 +130,14 @@ def copy_note(seen: Observation) -> str:
         "This cluster is a restored copy. It ignores spec.sites, and its scheduled backups have other names. "
         f"If the original no longer exists, set the annotation {ANNOTATION_ORIGINAL}={seen.meta.uid}."
     )
+
+
+def _inherited_requests(seen: Observation) -> Mapping[str, str]:
+    """Return the requests that a copy had at its first reconcile."""
+    if decided := _decided(seen.status, seen.meta.uid):
+        return dict(decided.get(INHERITED_FIELD, {}))
+    present = [name for name in REQUESTS if name in seen.meta.annotations] if copied_from(seen) else []
+    return {name: seen.meta.annotations[name].strip()[:REQUEST_LENGTH_MAX] for name in present}
 
 
 def _decided(status: Mapping[str, Any], uid: str) -> Mapping[str, Any]:

@@ -13,9 +13,10 @@ from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.names import ANNOTATION_ACCEPT_DATA_LOSS
 from redoubt_operator.model.timestamps import rfc3339, seconds
 from redoubt_operator.plan.core.draft import SOON_S, Draft, target
+from redoubt_operator.plan.core.origin import REQUEST_LENGTH_MAX, pending_request
 from redoubt_operator.plan.core.view import ClusterView, Shard
 from redoubt_operator.plan.failover.evidence import newest_copy, proof_of_master_death
-from redoubt_operator.plan.failover.switchover import ACCEPTED, DONE, FAILED, REFUSED, REQUEST_LENGTH_MAX
+from redoubt_operator.plan.failover.switchover import ACCEPTED, DONE, FAILED, REFUSED
 
 TIMEOUT_S: Final = 30.0  # Covers a change of the operator's leader.
 
@@ -24,7 +25,7 @@ Row = Mapping[str, Any]
 
 def handle_override_request(view: ClusterView, draft: Draft, now_s: float) -> int | None:
     """Advance the request. Return the index of the shard that must now resume without a proof, if any."""
-    request = view.seen.meta.annotations.get(ANNOTATION_ACCEPT_DATA_LOSS, "").strip()[:REQUEST_LENGTH_MAX]
+    request = pending_request(view.seen, ANNOTATION_ACCEPT_DATA_LOSS)[:REQUEST_LENGTH_MAX]
     last: Row = view.seen.status.get("lastDataLossOverride") or {}
     if last.get("result") == ACCEPTED:
         draft.requeue(SOON_S)
@@ -37,14 +38,14 @@ def handle_override_request(view: ClusterView, draft: Draft, now_s: float) -> in
     return None
 
 
-def waive_proof(view: ClusterView, shard: Shard, draft: Draft) -> bool:
+def waive_proof(view: ClusterView, shard: Shard, draft: Draft, why: str) -> bool:
     """Waive the proof of the newest reachable copy, or of all members if none has data. Return whether so."""
     chosen = shard.master or newest_copy(shard)
     if _may_have_hidden_master(view, shard) or (chosen is None and not shard.is_complete):
         return False
     for server in shard.staying if chosen is None else (chosen,):
         if server.status is not None:
-            because = f"Pod {server.pod.name} may lead shard {shard.index} without a proof, as requested."
+            because = f"Pod {server.pod.name} may lead shard {shard.index} without a proof, {why}."
             draft.do(AcceptDataLoss(target(server), because, shard.index))
     return True
 

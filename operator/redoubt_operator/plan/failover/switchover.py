@@ -12,6 +12,7 @@ from typing import Any, Final
 from redoubt_operator.model.names import ANNOTATION_SWITCHOVER
 from redoubt_operator.model.timestamps import rfc3339, seconds
 from redoubt_operator.plan.core.draft import SOON_S, Draft
+from redoubt_operator.plan.core.origin import REQUEST_LENGTH_MAX, pending_request
 from redoubt_operator.plan.core.view import ClusterView, Server, Shard
 from redoubt_operator.plan.failover.candidates import (
     best_candidate,
@@ -22,7 +23,6 @@ from redoubt_operator.plan.failover.candidates import (
 )
 
 TIMEOUT_S: Final = 60.0  # Three switchover deadlines.
-REQUEST_LENGTH_MAX: Final = 200  # The status repeats the annotation.
 
 ACCEPTED: Final = "Accepted"
 DONE: Final = "Done"
@@ -34,7 +34,7 @@ Row = Mapping[str, Any]
 
 def handle_switchover_request(view: ClusterView, draft: Draft, now_s: float) -> None:
     """Take the next step of the requested switchover, unless the switchover has finished."""
-    request = view.seen.meta.annotations.get(ANNOTATION_SWITCHOVER, "").strip()[:REQUEST_LENGTH_MAX]
+    request = pending_request(view.seen, ANNOTATION_SWITCHOVER)[:REQUEST_LENGTH_MAX]
     last: Row = view.seen.status.get("lastSwitchover") or {}
     if last.get("result") == ACCEPTED:
         draft.switchover = _continue(view, last, draft, now_s)

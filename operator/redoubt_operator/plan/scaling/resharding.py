@@ -35,6 +35,7 @@ from redoubt_operator.plan.core.conditions import slots_served
 from redoubt_operator.plan.core.deletion_hints import unreachable_members_hint
 from redoubt_operator.plan.core.draft import SOON_S, WAITING_S, Blocker, Draft, target
 from redoubt_operator.plan.core.messages import counted, sentences
+from redoubt_operator.plan.core.origin import pending_request
 from redoubt_operator.plan.core.slot_ownership import covers, intersection, overlap, without
 from redoubt_operator.plan.core.view import ClusterView, Server, Shard
 from redoubt_operator.plan.members.member_count import is_outdated
@@ -312,7 +313,7 @@ def _is_requested(view: ClusterView, journal: MigrationJournal) -> bool:
 
 
 def _request(view: ClusterView) -> str:
-    return view.seen.meta.annotations.get(ANNOTATION_REBALANCE, "").strip()
+    return pending_request(view.seen, ANNOTATION_REBALANCE)
 
 
 def _defer_rebalance(

@@ -14,8 +14,9 @@ from redoubt_operator.model.timestamps import rfc3339, seconds
 from redoubt_operator.plan.core.completeness import Gap
 from redoubt_operator.plan.core.draft import SOON_S, Draft, target
 from redoubt_operator.plan.core.messages import named, sentences
+from redoubt_operator.plan.core.origin import REQUEST_LENGTH_MAX, pending_request
 from redoubt_operator.plan.core.view import ClusterView
-from redoubt_operator.plan.failover.switchover import ACCEPTED, DONE, FAILED, REFUSED, REQUEST_LENGTH_MAX
+from redoubt_operator.plan.failover.switchover import ACCEPTED, DONE, FAILED, REFUSED
 from redoubt_operator.plan.sites.gaps import copy_gap
 from redoubt_operator.plan.sites.group import (
     PRIMARY,
@@ -55,7 +56,7 @@ def handle_site_requests(spec: ClusterSpec, view: ClusterView, draft: Draft, now
 
 
 def _new_request(view: ClusterView, annotation: str, last: Row) -> str:
-    request = view.seen.meta.annotations.get(annotation, "").strip()[:REQUEST_LENGTH_MAX]
+    request = pending_request(view.seen, annotation)[:REQUEST_LENGTH_MAX]
     return "" if request == last.get("request") else request
 
 

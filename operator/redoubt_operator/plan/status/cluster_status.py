@@ -33,7 +33,7 @@ from redoubt_operator.plan.core.conditions import (
 from redoubt_operator.plan.core.draft import Blocker, Draft
 from redoubt_operator.plan.core.jobs import print_job_status
 from redoubt_operator.plan.core.messages import abridged
-from redoubt_operator.plan.core.origin import copy_note, describe_identity
+from redoubt_operator.plan.core.origin import copy_note, describe_identity, describe_inheritance
 from redoubt_operator.plan.core.view import ClusterView
 from redoubt_operator.plan.durability.report import durability_events, durability_states
 from redoubt_operator.plan.failover.tie_breaker import tie_breaker_note
@@ -168,7 +168,7 @@ def _optional_fields(
         "cache": describe_cache(spec, view, now_s),
         "externalAddress": external_address(spec, view),
         "sites": describe_sites(spec, view, draft),
-        "identity": describe_identity(seen),
+        "identity": {**describe_identity(seen), **describe_inheritance(view)},
         "notes": _notes(spec, view),
         "warnings": [*resource_warnings(spec), *durability_warnings(spec), *maintenance_warnings(spec, view)],
         "maintenance": describe_maintenance(spec, view, draft),

@@ -66,7 +66,7 @@ def status_schema() -> Schema:
             "members": text("Number of serving masters and of in-sync replicas, such as `3/3`."),
             "slots": number("Number of served hash slots, out of 16384."),
             "memory": text("Highest `maxmemory` usage of any member, such as `41%`."),
-            "figuresChangedAt": text("Time when the member metrics in `shards` were last updated."),
+            "figuresChangedAt": text("Time of the member metrics in `shards`."),
             "conditions": {
                 "type": "array",
                 "description": (
@@ -129,10 +129,10 @@ def _remark_schemas() -> Schema:
 
 def _stored_spec_schemas() -> Schema:
     return {
-        "lastValidSpec": text("The last valid spec as JSON, which stays in effect while `spec` is invalid."),
+        "lastValidSpec": text("The last valid spec as JSON, in effect while `spec` is invalid."),
         "volumeSize": text("Size of the smallest volume, or `0` until every member has a volume.")
         | {"maxLength": 64},
-        "lastPodRemovedAt": text("Time when a member's Pod last disappeared."),
+        "lastPodRemovedAt": text("Time of the last Pod removal."),
         "lastWorkingSpec": text(
             "The spec before a rolling update as JSON. New Pods use its template if the update halts."
         ),
@@ -348,12 +348,11 @@ def _identity_schema() -> Schema:
     return {
         "type": "object",
         "description": "Whether the cluster is an original or a restored copy.",
+        "x-kubernetes-preserve-unknown-fields": True,  # For the records that only the operator reads.
         "properties": {
-            "uid": text("UID of the resource to which these fields apply."),
+            "uid": text("UID of the described resource."),
             "installation": text("UID of the operator's Lease at the first reconcile."),
-            "copiedFrom": text(
-                "`NAMESPACE/INSTALLATION` of the original, or `unknown`. Present only in a copy."
-            ),
+            "copiedFrom": text("In a copy, the original's `NAMESPACE/INSTALLATION`, or `unknown`."),
         },
     }
 
