@@ -248,7 +248,8 @@ class TimedWorld(PodWorld):
 
     def _arrive(self, far: End, data: bytes) -> None:
         host = far.host
-        if host is None or not host.is_frozen or not far.is_alive():
+        # New bytes queue behind those that a process has not read since its thaw.
+        if host is None or not far.is_alive() or not (host.is_frozen or far in self.processes[host].unread):
             super()._arrive(far, data)
             return
         unread = self.processes[host].unread

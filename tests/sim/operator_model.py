@@ -70,6 +70,12 @@ class Connection:
         self.world.send(self.end, encode_command([word.encode() for word in words]))
         return question
 
+    def introduce(self) -> None:
+        """Claim the exemption from `user-limits`, and subscribe to notices."""
+        self.waiting += [Question(), Question()]
+        commands = [[b"REDOUBT", b"RESERVE"], [b"REDOUBT", b"NOTIFY"]]
+        self.world.send(self.end, b"".join(map(encode_command, commands)))
+
     def read(self) -> int:
         """Match the replies to their commands, and return the number of push messages."""
         data, self.end.inbox = self.end.inbox, b""
@@ -265,7 +271,7 @@ class OperatorModel:
         if end is None:
             return None
         self._connections[pod.uid] = Connection(self.world, end)
-        self._connections[pod.uid].ask(["REDOUBT", "NOTIFY"])
+        self._connections[pod.uid].introduce()
         return self._connections[pod.uid]
 
     def _watch_links(self) -> None:

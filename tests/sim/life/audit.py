@@ -8,6 +8,7 @@ The rules are the table in docs/concepts/high-availability.md, and `DataLost` in
   If the replicas were stale, the shard must wait for the master's AOF instead.
 - `DataLost` must report a lost write that the operator had time to see, that a running master dropped, or
   that a diverged file has and that was not in transit. `DataLost` must be false if no write was lost.
+  If the server that noticed the loss has ended before an operator could record it, `CopiesKept` suffices.
 """
 
 from __future__ import annotations
@@ -68,6 +69,7 @@ class Audit:
         # By process: since when the operator has been able to query it, and when it last ran.
         self._observed_since_ms: dict[object, int] = {}
         self._ran_ms: dict[object, int] = {}
+        self._ran_with_operator: dict[object, bool] = {}
         self.world.exit_listeners.append(self._note_exit)
 
     def history_of(self, address: str, journal: Journal) -> bytes:
@@ -128,7 +130,7 @@ class Audit:
             if host is None or host.node is None or host.is_frozen:
                 continue
             process = self.world.processes[host]
-            self._ran_ms[process] = now_ms
+            self._ran_ms[process], self._ran_with_operator[process] = now_ms, is_working
             is_reachable = self.disturbances.is_reachable(placed, self.cluster.operator.address)
             if is_working and is_reachable and self.cluster.is_serving_master(placed.address):
                 self._observed_since_ms[process] = before.get(process, now_ms)
@@ -202,7 +204,10 @@ class Audit:
                 raise Violation("loss", f"{write} is lost to a stale replica, although its AOF has returned")
         for write in lost:
             reason = self._reason_to_report(journal, write)
-            if reason and not self.cluster.holds("DataLost"):
+            is_forgotten = write in self._dropped and not self._ran_with_operator[write.process]
+            if reason and not (
+                self.cluster.holds("DataLost") or (is_forgotten and self.cluster.holds("CopiesKept"))
+            ):
                 message = f"DataLost is false without {len(lost)} acknowledged writes, although {reason}"
                 raise Violation("unreported loss", f"{message}: {write}")
         self._check_kept_copies(lost)

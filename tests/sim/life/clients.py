@@ -225,6 +225,8 @@ class Clients:
         commands = _commands(journal, write, form, takes_ms)
         if form == "function" and connection.needs_library:
             commands.insert(0, [b"FUNCTION", b"LOAD", b"REPLACE", LIBRARY])
+        if takes_ms and self.world.is_full:  # A rate limit would postpone the write beyond its disturbance.
+            commands.insert(0, [b"REDOUBT", b"RESERVE"])
         write.is_atomic = form not in ("plain", "pop")
         write.sent_ms = write.sent_ms or self.world.now_ms
         write.attempts += 1

@@ -30,6 +30,8 @@ RECOVERY_MS_MAX: Final = 120_000
 # A person follows a hint that loses data only after this time.
 PATIENCE_MS: Final = 15_000
 WRITE_MS_MAX: Final = 8_000
+# A freeze within a command can cost its user a minute under a CPU limit.
+THROTTLED_MS_MAX: Final = 120_000
 
 
 def end(life: Life, uses_porcupine: bool = False) -> None:
@@ -105,8 +107,10 @@ def _check_writable(life: Life) -> None:
         return any(is_direct or one.is_via_service for one in recent)
 
     life.clients.set_workload("busy", ["plain"])
-    if not _reaches(life, lambda: all(map(has_write, life.clients.journals)), WRITE_MS_MAX):
-        raise Violation("status", f"Ready is true, but a shard has taken no write for {WRITE_MS_MAX} ms")
+    while not _reaches(life, lambda: all(map(has_write, life.clients.journals)), WRITE_MS_MAX):
+        now_ms, throttled_ms = life.world.now_ms, max(life.promises.throttled_ms.values(), default=0)
+        if now_ms - throttled_ms >= WRITE_MS_MAX or now_ms - since_ms > THROTTLED_MS_MAX:
+            raise Violation("status", f"Ready is true, but a shard has taken no write for {WRITE_MS_MAX} ms")
     life.clients.set_workload("idle", [])
     life.cluster.kubernetes.changes += 1
     life.world.run(SHORT_TTL_MS + SAMPLE_MS)

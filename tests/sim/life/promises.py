@@ -3,14 +3,19 @@
 - Without a fault, no client sees a closed connection or an error.
 - Writes continue while only the operator, a clock, a slow disk or a lagging replica has a fault, and
   after the crash of one replica.
-- Writes return after the loss of one failure domain, in every shard that has a current copy elsewhere.
+- Writes return after the loss of one failure domain, in every shard that has a current copy elsewhere, if
+  most shards have one.
 - `ReplicationHealthy` is false while a replica is far behind.
+
+The limits that a user has configured take precedence: the rate limits of a full dataset, and the timeout of
+synchronous replication.
 """
 
 from __future__ import annotations
 
 from typing import Final
 
+from redoubt.state.wait_reasons import RATE_LIMIT
 from tests.sim.life.audit import NOTICE_MS, Audit
 from tests.sim.life.clients import Clients
 from tests.sim.life.disturbances import NEVER, Disturbance, Disturbances, Effect
@@ -24,6 +29,8 @@ PAUSE_MS_MAX: Final = 3_000
 # The goals for a lost node are 6 to 12 s, and 30 s under packet loss.
 RETURN_MS_MAX: Final = 13_000
 RETURN_UNDER_LOSS_MS_MAX: Final = 30_000
+# A replica needs as long for a slow write as its master did. The default of synchronous-timeout is 10 s.
+CONFIRMABLE_MS_MAX: Final = 9_900
 GENTLE: Final = (Effect.CONTROL, Effect.MILD)
 
 
@@ -34,10 +41,14 @@ class Promises:
         self.disturbances, self.clients, self.audit = disturbances, clients, audit
         self.cluster, self.world, self.layout = audit.cluster, audit.world, audit.layout
         self._gentle_since_ms = self._operator_since_ms = self.world.now_ms
+        self.throttled_ms: dict[Journal, int] = {}  # When a client last waited for the master's rate limit.
 
     def note_failure(self, what: str) -> None:
         """Judge a closed connection or an error."""
         causes = self.disturbances.unsettled()
+        load_ms = sum(one.step.number("takes") for one in causes if one.effect is Effect.LOAD)
+        if self.layout.is_synchronous and load_ms > CONFIRMABLE_MS_MAX:
+            return
         if all(one.effect in (Effect.LOAD, Effect.CONTROL) or one.drift_percent for one in causes):
             raise Violation("no fault", what)
 
@@ -47,10 +58,17 @@ class Promises:
         self._operator_since_ms = min(self._operator_since_ms, now_ms) if is_working else NEVER
         self._gentle_since_ms = min(self._gentle_since_ms, now_ms) if self._is_gentle() else NEVER
         for journal in self.clients.journals:
+            self._note_throttling(journal)
             self._check_replication_healthy(journal)
             if self.clients.mode != "idle":
                 self._check_writes_continue(journal)
                 self._check_writes_return(journal)
+
+    def _note_throttling(self, journal: Journal) -> None:
+        if self.layout.dataset == "full" and (master := self.cluster.master_of(journal.shard)):
+            sessions = self.cluster.cluster(master).state.sessions.values()
+            if any(one.holds & RATE_LIMIT.bit for one in sessions):
+                self.throttled_ms[journal] = self.world.now_ms
 
     def _check_replication_healthy(self, journal: Journal) -> None:
         old = next((one for one in reversed(journal.acknowledged) if self._is_noticed(one)), None)
@@ -72,7 +90,7 @@ class Promises:
 
     def _silence_ms(self, journal: Journal, since_ms: int, is_via_service: bool) -> int:
         """Return the time without an acknowledgment that an application outside the fault could receive."""
-        since_ms = max(since_ms, self.clients.active_since_ms)
+        since_ms = max(since_ms, self.clients.active_since_ms, self.throttled_ms.get(journal, 0))
         for write in reversed(journal.acknowledged):
             if write.acknowledged_ms < since_ms:
                 break
@@ -106,9 +124,11 @@ class Promises:
 
     def _check_writes_return(self, journal: Journal) -> None:
         faults = [one for one in self.disturbances.unsettled() if one.effect not in GENTLE]
-        # Of two masters, neither is a majority, so each needs a master in the other shard.
-        needed = self.clients.journals if self.cluster.shards == 2 else [journal]
-        if not faults or not all(self._has_current_copy(one, faults) for one in needed):
+        if not faults or not self._has_current_copy(journal, faults):
+            return
+        journals = self.clients.journals
+        serving = {one.shard for one in journals if self._has_current_copy(one, faults)}
+        if 2 * len(serving) <= len({one.shard for one in journals}):
             return
         since_ms, is_via_service = self.disturbances.changed_ms, self.layout.topology == "Replicated"
         if self._operator_since_ms != NEVER and self.layout.tiebreaker == "on":

@@ -175,7 +175,9 @@ def switch_over(life: Life, step: Step, victim: Placed) -> None:
         connection = life.clients.connect(master)
         if connection is not None and master != target.address and cluster.is_running(target.address):
             order = [b"REDOUBT", b"HANDOVER", cluster.node_id(target.address).encode()]
-            connection.send([order], partial(lambda used, _: used.close(), connection))
+            connection.send(
+                [[b"REDOUBT", b"RESERVE"], order], partial(lambda used, _: used.close(), connection)
+            )
 
 
 def delete_pod(life: Life, step: Step, victim: Placed) -> None:
