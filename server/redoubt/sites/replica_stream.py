@@ -37,6 +37,8 @@ class ReplicaStream:
         self.is_sealed = False
         # Received commands wait for a pause, for memory or for another shard.
         self.is_held = False
+        # The record that waits for another shard.
+        self.awaited: Record | None = None
         state = site.state
         parser = RequestParser(state.config.stored_bulk_len)
         session = Session(state, 0, parser, "primary site", "", is_master_link=True)
@@ -53,7 +55,7 @@ class ReplicaStream:
 
     def advance(self) -> None:
         """Apply the buffered commands, as far as this master may. Raise BadMessage for an invalid record."""
-        site, applier = self.site, self.applier
+        site, applier, self.awaited = self.site, self.applier, None
         self.is_held = not site.may_append() or site.state.memory.holds_writes
         if self.is_held:
             return
@@ -93,7 +95,7 @@ class ReplicaStream:
             record = decode(Record, argv[1][len(SITE_FIELD) + 1 :])
             if (orphaned := self.slots.orphaned_by(record)) and not self.slots.have_recipients_passed(record):
                 self.site.report(Reason.WAITING_FOR_SHARD, waiting_for(orphaned))
-                self.is_held = True
+                self.is_held, self.awaited = True, record
                 return
             # If this node dies between the two steps, the record is applied again.
             self._store_position()

@@ -14,7 +14,7 @@ from typing import Final
 
 from redoubt.cluster.slots import ALL_SLOTS
 from redoubt.sites.directory import Directory
-from redoubt.sites.messages import Copy, Record
+from redoubt.sites.messages import Answer, Copy, Record
 from redoubt.sites.site import Site
 
 # A replica that stalls must not keep the slots from moving. `redoubt.cluster.migration.target` does the same.
@@ -97,6 +97,19 @@ class SlotFollower:
             if report.rank > record.rank():
                 lost &= ~report.slots
         return lost
+
+    def have_returned(self, later: Record, answer: Answer) -> bool:
+        """Return whether the slots that a record orphans are back, from a shard that has no keys any more.
+
+        No shard of this site will ever report those slots, so waiting cannot end.
+        """
+        source, filled = answer.record, {one.shard for one in answer.copies if one.has_keys}
+        return (
+            source is not None
+            and source.rank() > later.rank()
+            and not self.orphaned_by(later) & ~source.slots
+            and any(shard not in filled for shard, _ in later.recipients)
+        )
 
     def have_recipients_passed(self, later: Record) -> bool:
         """Return whether the shards that took this shard's slots are beyond that moment.

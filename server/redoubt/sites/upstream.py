@@ -77,6 +77,8 @@ class Upstream(LinkOwner):
         self._link: Link | None = None
         self._answer = Answer()
         self._start: Position | None = None
+        # The stream has a record that can never pass. A full sync keeps the old keys until it has the new.
+        self._skips_stream = False
         self._frames = FrameReader()
         self._line = b""
         self._job = self.state.scheduler.register("site_sync", self._load_slice)
@@ -167,6 +169,7 @@ class Upstream(LinkOwner):
         """Close the link, and forget the preparation of a full sync."""
         self._close()
         self._source_site = self.refused_lineage = ""
+        self._skips_stream = False
         self.site.problem = None
         self._renew_safeguards()
         if self.site.replication.is_dataset_dropped and not self.site.is_master:
@@ -223,7 +226,7 @@ class Upstream(LinkOwner):
             self._drop_if_removed(answer)
             return Problem(Reason.REFUSED, f"site {name} has no master for shard {site.shard()} yet")
         self._absent_since_ms = 0
-        self._start = sources.position_in(site, source)
+        self._start = None if self._skips_stream else sources.position_in(site, source)
         if self._start is None and not sources.is_authoritative(site, name, source):
             return Problem(Reason.REFUSED, f"site {name} is not the primary site yet")
         record, verdict = site.record, containment.judge(site, answer)
@@ -339,6 +342,7 @@ class Upstream(LinkOwner):
 
     def _begin_stream(self, start: Position) -> ReplicaStream:
         self.site.problem, self.refused_lineage, self._pause_ms = None, "", 0
+        self._skips_stream = False
         self._renew_safeguards()
         self.site.tried_ms = self.state.now_ms
         ancestors = parse_history(self._answer.history).ancestors()
@@ -361,6 +365,10 @@ class Upstream(LinkOwner):
         if stream.applier.failure:
             self._lose_position(stream.applier.failure)
         elif stream.is_sealed:
+            self._close()
+        elif stream.awaited is not None and self.slots.have_returned(stream.awaited, self._answer):
+            log.info("Site %s has removed a shard that this site never copied", self._source_site)
+            self._skips_stream = True
             self._close()
         if self.site.record is not record or stream.is_held:
             self._on_change()
