@@ -21,6 +21,7 @@ from tests.sim.operator_model import OperatorModel
 from tests.sim.shards import Client, tag_in
 
 NAMES = ("eu", "us", "ap")
+USER_PENDING = "User redoubt-site has not been created yet."
 TAGS = [tag_in(first, first + 999) for first in range(0, 16_000, 2_000)]
 
 
@@ -81,7 +82,10 @@ class ManagedSite:
         return {one["reason"]: one["evidence"] for one in self.kubernetes.status.get("blockers") or ()}
 
     def is_idle(self) -> bool:
-        return self.condition("Ready")[0] == "True" and self.condition("Reconciling")[0] == "False"
+        """Return whether no work is left, apart from the link's user, which needs a password."""
+        messages = {one["type"]: one["message"] for one in self.kubernetes.status.get("conditions") or ()}
+        is_done = self.condition("Reconciling")[0] == "False" or messages.get("Reconciling") == USER_PENDING
+        return self.condition("Ready")[0] == "True" and is_done
 
     def states(self) -> dict[str, Any]:
         """Return the state of each running server, by address."""
