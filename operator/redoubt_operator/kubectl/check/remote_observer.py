@@ -4,6 +4,7 @@ The operator's observer reads the Kubernetes objects. The plugin cannot connect 
 the members from the resource's status and from their metrics. All other replies stay `Unknown`.
 """
 
+import math
 import re
 import time
 from dataclasses import replace
@@ -27,6 +28,7 @@ from redoubt_operator.model.observation import (
 from redoubt_operator.model.slots import parse_slots
 from redoubt_operator.observe.observer import Observer
 from redoubt_operator.observe.samples import KEYS, LIMIT, SERIES, USED, History, read_series
+from redoubt_operator.plan.config.member_memory import room_bytes
 from redoubt_operator.plan.rollout.databases import database_count
 from redoubt_operator.resource import quantity
 from redoubt_operator.resource.spec import ClusterSpec
@@ -58,7 +60,7 @@ async def observe_remotely(
             pods[name],
             node,
             tuple(nodes.values()),
-            texts[name] or _recorded(rows[name]),
+            texts[name] or _recorded(rows[name], room_bytes(running, pods[name].memory_limit_bytes)),
             database_count(running),
         )
         for name, node in nodes.items()
@@ -66,12 +68,15 @@ async def observe_remotely(
     return replace(seen, members=tuple(members)), all(texts[name] for name in nodes)
 
 
-def _recorded(member: Json) -> str:
-    """Return a member's metrics from the status, for a user who cannot scrape the Pods."""
+def _recorded(member: Json, room: float) -> str:
+    """Return a member's metrics from the status, for a user who cannot scrape the Pods.
+
+    maxmemory follows from the Pod's `room`, because the share in the status lags behind a resize.
+    """
     if "memoryUsed" not in member:
         return ""
     used_bytes = quantity.bytes_of(member["memoryUsed"]) or 0
-    maxmemory_bytes = 100 * used_bytes // member["memory"] if member.get("memory") else 0
+    maxmemory_bytes = int(room) if math.isfinite(room) else 0
     return f"{USED} {used_bytes}\n{LIMIT} {maxmemory_bytes}\n"
 
 
