@@ -182,7 +182,7 @@ def test_a_cluster_wakes_when_a_replica_has_the_newest_data(replicated: Deployme
     master = replicated.master_of(0)
     former = master["metadata"]["name"]
     with replicated.client(master["status"]["podIP"]) as client:
-        client.config_set("appendonly", "no")  # the files of the master miss the next write
+        client.config_set("appendonly", "no", "save", "")  # the files of the master miss the next write
         with client.pipeline(transaction=False) as pipeline:
             assert pipeline.set("newest", "kept").wait(2, 30_000).execute() == [True, 2]
     replicas = [name for name in replicated.running_pods() if name != former]
