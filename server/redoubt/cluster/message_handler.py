@@ -250,7 +250,7 @@ class MessageHandler(BusHandler):
             cluster.claims.apply_role(sender, message, now_ms)
             cluster.claims.update_candidate(sender, message, now_ms)
             cluster.voter.requested(sender, message, now_ms)
-            cluster.election.heard_rival(sender, message.current_epoch)
+            cluster.election.heard_rival(sender, message)
         elif kind == messages.AUTH_ACK:
             cluster.election.voted(sender, message, now_ms)
         elif kind == messages.MFSTART:

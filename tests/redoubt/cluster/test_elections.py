@@ -133,6 +133,21 @@ def test_a_candidate_with_a_rival_in_its_epoch_soon_retries_in_the_next_epoch() 
     assert epochs_asked(made) == {4, 5}
 
 
+@pytest.mark.parametrize("is_forced", [False, True])
+def test_a_candidate_lets_a_forced_sibling_have_the_next_epoch(is_forced: bool) -> None:
+    made = stage(WITH_SIBLING)
+    fail(made)
+    made.talk(150)
+    assert epochs_asked(made) == {4}
+    request = made.peers[SIBLING].message(messages.AUTH_REQUEST)
+    request.current_epoch, request.mflags = 4, messages.FORCE_ACK if is_forced else 0
+    made.peers[SIBLING].say(request)
+    made.talk(1_200)
+    assert (epochs_asked(made) == {4}) == is_forced
+    made.talk(600)
+    assert 5 in epochs_asked(made)
+
+
 def test_the_rival_with_the_smaller_id_goes_first() -> None:
     first = "0" * 40
     made = stage(FILE.replace("vars", f"{first} 10.0.0.5:6379@16379 slave {SECOND} 0 1 2 connected\nvars"))
@@ -441,6 +456,15 @@ def test_the_operators_order_is_refused_while_the_master_serves() -> None:
     refusal = ErrorReply(b"STALE the master of this replica is serving")
     assert made.connect().ask("REDOUBT", "FAILOVER", MASTER) == refusal
     assert requests(made.peers[SECOND]) == []
+
+
+def test_the_operators_order_is_obeyed_if_the_master_answers_without_its_slots() -> None:
+    made = stage()
+    master = made.peers[MASTER]
+    master.slots = 0
+    master.say(master.message(messages.PING))
+    assert not isinstance(made.connect().ask("REDOUBT", "FAILOVER", MASTER), ErrorReply)
+    assert requests(made.peers[SECOND])
 
 
 @pytest.mark.parametrize(("has_returned", "is_promoted"), [(False, True), (True, False)])

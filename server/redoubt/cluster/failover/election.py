@@ -52,6 +52,9 @@ POLL_MS: Final = 10
 # The retry delay of a candidate that shares its epoch with other shards' candidates: one step, plus one step
 # per rival with a smaller ID.
 RIVAL_STEP_MS: Final = 40
+# A forced sibling ignores the ranks, and each voter stays with a candidate that keeps asking, so two siblings
+# could split the votes forever. The other one waits a step for its voters, and a step for the sibling.
+FORCED_SIBLING_RANKS: Final = 2
 # As in Redis: four node timeouts, and at least four seconds.
 REDIS_RETRY_TIMEOUTS: Final = 4
 REDIS_RETRY_MS_MIN: Final = 4_000
@@ -97,6 +100,7 @@ class Election:
         self.refusal = ""
         self.elections_held = 0
         self._roster_number = 0
+        self._has_forced_sibling = False  # in this node's last epoch
         self._since_ms = 0  # when the phase began
         self._asked_ms = 0  # when the last request was sent
         self._polled_ms = 0  # when `tick` last ran with an election due
@@ -143,6 +147,7 @@ class Election:
         """Abandon the election. Later votes are ignored."""
         self.phase = IDLE
         self.votes = []
+        self._has_forced_sibling = False
 
     def _enter(self, phase: int, now_ms: int) -> None:
         self.phase = phase
@@ -248,7 +253,7 @@ class Election:
         offset = self.state.replication.offset
         node_id = self.topology.myself.node_id
         is_synced = self.state.replication.is_synced
-        rank = 0
+        rank = FORCED_SIBLING_RANKS if self._has_forced_sibling else 0
         for sibling in self._siblings():
             if sibling.answered_ms < self._since_ms or sibling.is_terminating:
                 continue
@@ -269,6 +274,7 @@ class Election:
         self.epoch = self.topology.current_epoch
         self._roster_number = self.guard.roster_number()
         self.rivals = []
+        self._has_forced_sibling = False
         self.elections_held += 1
         # No fsync is needed. If this node forgets the epoch, its voters still remember it.
         log.warning("Starting a failover election for epoch %d.", self.epoch)
@@ -300,10 +306,13 @@ class Election:
             if voter.node_id not in self.votes:
                 self.bus.send_to(voter, self._request(), now_ms)
 
-    def heard_rival(self, rival: ClusterNode, epoch: int) -> None:
-        """Record another shard's candidate. Voters vote once per epoch, and never in an older epoch."""
-        is_rival = self.phase == ASKING and epoch >= self.epoch and rival.node_id not in self.rivals
-        if is_rival and rival.master is not self.topology.myself.master:
+    def heard_rival(self, rival: ClusterNode, request: Message) -> None:
+        """Record another candidate. Voters vote once per epoch, and never in an older epoch."""
+        if self.phase != ASKING:
+            return
+        if rival.master is self.topology.myself.master:
+            self._has_forced_sibling = self._has_forced_sibling or request.mflags & messages.FORCE_ACK != 0
+        elif request.current_epoch >= self.epoch and rival.node_id not in self.rivals:
             self.rivals.append(rival.node_id)
 
     def _retry_ms(self) -> int:
