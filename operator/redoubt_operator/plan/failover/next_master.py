@@ -18,7 +18,7 @@ from redoubt_operator.model.timers import NODE_TIMEOUT_MS, RETURN_S
 from redoubt_operator.plan.core.conditions import CACHE_POLICIES, age_s, unavailable_s
 from redoubt_operator.plan.core.deletion_hints import deletion_hint, describe_copies
 from redoubt_operator.plan.core.draft import Blocker
-from redoubt_operator.plan.core.messages import counted, sentences
+from redoubt_operator.plan.core.messages import counted, named, sentences
 from redoubt_operator.plan.core.staleness import is_stale, missed_write
 from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Shard
 from redoubt_operator.plan.failover import evidence
@@ -119,10 +119,33 @@ def next_master(
     if not missing:
         return Elect(candidate, because, record.version if is_fenced else 0)
     if not is_fenced:
+        if hidden := _hidden_majority(view):
+            return _majority_may_be_hidden(shard, hidden)
         return Assign(candidate, f"{because} The masters have no quorum for an election.")
     if assigned < missing:
         return Assign(candidate, because, record.version)
     return Wait("Other promotions restore the majority, which then holds an election.", is_brief=True)
+
+
+def _hidden_majority(view: ClusterView) -> list[Server]:
+    """Return the unreachable members if they may run a majority of the shards behind a partition.
+
+    That side can have replaced masters on this side, to which an assignment would give a second majority.
+    """
+    running = evidence.able_voters(view, counts_unreachable=True)
+    hidden = [one for one in view.servers if one.status is None and one.node_id in running]
+    shards = {one.shard for one in hidden if not view.shards[one.shard].is_empty}
+    return hidden if len(view.owned) > 1 and 2 * len(shards) > len(view.owned) else []
+
+
+def _majority_may_be_hidden(shard: Shard, hidden: list[Server]) -> Wait:
+    pods = named("Pod", [one.pod.name for one in hidden])
+    text = (
+        f"The master of shard {shard.index} is down. The operator cannot reach {pods}, which may serve most "
+        "shards behind a network partition."
+    )
+    hint = "Repair the network. If the nodes of those Pods have stopped, mark them as out of service."
+    return Wait(text, Blocker(BlockerReason.MASTER_SILENT, text, hint, shard.index, is_transient=True))
 
 
 def _first_master(view: ClusterView, shard: Shard) -> Decision:
