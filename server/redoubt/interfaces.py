@@ -285,7 +285,7 @@ class AppendFile(Effect):
 
 
 class SyncFile(Effect):
-    """Sync an appended file in a thread, then call `job.done`."""
+    """Sync an appended or a saved file in a thread, then call `job.done`."""
 
     def __init__(self, job: FileJob, path: str) -> None:
         self.job = job

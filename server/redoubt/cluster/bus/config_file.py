@@ -5,6 +5,9 @@ a new epoch and a lease are urgent: the file is fsynced before the message leave
 performs effects before it flushes links. If the write fails, the node drops the pending messages and exits,
 as Redis does. A voter that forgot its vote could vote twice.
 
+Any other write is fsynced in a thread right afterwards. Until then, a power failure can leave the file empty,
+and the node would restart under a new ID.
+
 Changes that peers would announce again after a restart use `mark_lazily`. A large cluster batches these
 changes: 100 nodes that start together produce 10,000 changes, and each write has a line per node.
 """
@@ -16,7 +19,7 @@ from typing import Final
 
 from redoubt.cluster.bus.transport import Bus
 from redoubt.cluster.model import nodes_conf
-from redoubt.interfaces import LANE_REPLICA, Exit, FileJob, SaveFile
+from redoubt.interfaces import LANE_REPLICA, Exit, FileJob, SaveFile, SyncFile
 from redoubt.state.server import ServerState
 
 # In a large cluster, lazy writes are spaced by this delay per known node.
@@ -35,6 +38,7 @@ class ConfigFile(FileJob):
         self._has_lazy_changes = False
         self._written_ms = 0
         self._pending: SaveFile | None = None
+        self._late_sync = LateSync(state)
         self.path = state.config.cluster_config_file
         # The error of the last write, or empty if the write succeeded.
         self.error = ""
@@ -85,9 +89,34 @@ class ConfigFile(FileJob):
             if self._has_promises():
                 self._drop_confirmations()
             self._state.effects.append(Exit(1))
+        elif self._pending is not None and not self._pending.is_synced:
+            self._late_sync.request(self.path)
 
     def _drop_confirmations(self) -> None:
         """Close the client and replication links, whose output may rely on the unwritten file."""
         for link in [*self._state.sessions.values(), *self._state.dirty_lanes[LANE_REPLICA]]:
             link.out.clear()
             self._state.close(link)
+
+
+class LateSync(FileJob):
+    """Fsyncs the file in a thread, one request at a time, so that a stalled disk takes only one thread."""
+
+    def __init__(self, state: ServerState) -> None:
+        self._state = state
+        self._is_running = False
+        self._next_path = ""
+
+    def request(self, path: str) -> None:
+        if self._is_running:
+            self._next_path = path
+        else:
+            self._is_running, self._next_path = True, ""
+            self._state.effects.append(SyncFile(self, path))
+
+    def done(self, error: str, now_ms: int) -> None:
+        self._is_running = False
+        if error:
+            log.warning("Cannot fsync the cluster configuration: %s", error)
+        if self._next_path:
+            self.request(self._next_path)

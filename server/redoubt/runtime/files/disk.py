@@ -98,6 +98,19 @@ def _make_directory(path: str) -> None:
         sync_directory(path)
 
 
+def sync_saved(path: str) -> str:
+    """Make a file durable that was saved without an fsync. Return the error text, or an empty string."""
+    try:
+        with open(path, "rb") as file:
+            os.fsync(file.fileno())
+        sync_directory(path)
+    except FileNotFoundError:
+        pass  # A rewrite has removed this part of the AOF.
+    except OSError as error:
+        return error_text(error)
+    return ""
+
+
 def sync_directory(path: str) -> None:
     """Fsync the directory that contains `path`, which makes a rename durable."""
     directory = os.open(os.path.dirname(path) or ".", os.O_RDONLY)

@@ -106,12 +106,10 @@ class FileEffects:
         effect.job.done("", self.reactor.now_ms)
 
     def sync_file(self, effect: SyncFile) -> None:
-        """Fsync an appended file in a thread."""
+        """Fsync a file in a thread."""
         file = self.appended.get(effect.path)
-        if file is None:
-            effect.job.done("", self.reactor.now_ms)
-        else:
-            self.reactor.spawn(self.finish_sync(effect.job, file.sync_copy()))
+        work = partial(disk.sync_saved, effect.path) if file is None else file.sync_copy()
+        self.reactor.spawn(self.finish_sync(effect.job, work))
 
     async def finish_sync(self, job: FileJob, work: Callable[[], str]) -> None:
         error = await self.reactor.loop.run_in_executor(None, work)
