@@ -176,8 +176,8 @@ class Cluster(ClusterRouter):
         self.usage.start()
         self.role.boot(now_ms)
         self.migrations.resume_grants(now_ms)
-        if self.role.is_assigned and self.gate.needs_quorum():
-            self.gate.close(now_ms)
+        if self.role.is_assigned:
+            self.gate.arm(now_ms)
         if self.role.may_listen():
             self.bus.listen()
         self.roles.align_replication()

@@ -62,7 +62,8 @@ class MessageHandler(BusHandler):
         assert node is not None
         node.heard_ms = now_ms  # A voter must not vote against a master that it has just confirmed.
         cluster.lease.note_return(node, now_ms)
-        cluster.gate.arm(now_ms)
+        if cluster.role.is_assigned:
+            cluster.gate.arm(now_ms)
         cluster.gossip.pong(link, node, None, now_ms, self._verdict(node, message, now_ms))
 
     def settle(self, now_ms: int) -> None:

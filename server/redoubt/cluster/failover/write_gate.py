@@ -7,9 +7,10 @@ deadline to the earliest of:
 - half the node timeout from now, because a frozen process wakes up with an old view
 - the end of the witness lease (`witness_lease.py`)
 
-The gate closes when the deadline passes, at startup, and when too many voters refuse connections or are
-suspected. Writes then wait, and later succeed or receive MOVED. If the cluster state becomes fail first, they
-receive CLUSTERDOWN. The gate opens once a majority and a witness have confirmed a recent PING.
+The gate closes when the deadline passes, when a process gets its first role, and when too many voters refuse
+connections or are suspected. Writes then wait, and later succeed or receive MOVED. If the cluster state
+becomes fail first, they receive CLUSTERDOWN. The gate opens once a majority and a witness have confirmed a
+recent PING.
 
 Redis has no such rule: it accepts these writes for a while and loses them. See docs/development/failover.md.
 """
@@ -45,6 +46,7 @@ class WriteGate:
         self.lease = lease
         self.deadline_ms = FOREVER_MS  # 0 while the gate is closed
         self.times_closed = 0
+        self._has_role = False
         self._closed_ms = 0
         self._opened_ms = 0
         self._asked_ms = 0
@@ -136,7 +138,15 @@ class WriteGate:
             self._advance(now_ms)
 
     def arm(self, now_ms: int) -> None:
-        """Set a deadline that has become necessary since the last tick, which a freeze could delay."""
+        """Set a deadline that has become necessary since the last tick, which a freeze could delay.
+
+        The first call comes when this process has got its role. The voters may still hold a FAIL against the
+        previous process, so to hear them is not enough.
+        """
+        if not self._has_role:
+            self._has_role = True
+            if self.needs_quorum():
+                self.close(now_ms)
         if self.deadline_ms == FOREVER_MS and self.is_needed():
             self._advance(now_ms)
 
