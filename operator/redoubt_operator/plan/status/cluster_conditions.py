@@ -34,7 +34,8 @@ from redoubt_operator.plan.core.conditions import (
 from redoubt_operator.plan.core.draft import Draft
 from redoubt_operator.plan.core.jobs import Phase
 from redoubt_operator.plan.core.messages import abridged, named, sentences
-from redoubt_operator.plan.core.view import ClusterView
+from redoubt_operator.plan.core.staleness import is_stale
+from redoubt_operator.plan.core.view import ClusterView, Shard
 from redoubt_operator.plan.durability.report import durability_healthy
 from redoubt_operator.plan.failover.unwritable_master import masters_writable
 from redoubt_operator.plan.network.endpoints import counts_as_ready, endpoints_requeue_s, missing_endpoints
@@ -124,13 +125,19 @@ def _replication_healthy(spec: ClusterSpec, view: ClusterView) -> Condition:
     wanted = spec.replicas_per_shard
     # A shard without slots is joining or leaving, so its missing replicas do not degrade the cluster.
     shards = [shard for shard in view.shards if not shard.is_empty]
-    lacking = [shard for shard in shards if len(shard.healthy_replicas) < wanted]
-    in_sync = sum(min(len(shard.healthy_replicas), wanted) for shard in shards)
+    counts = {shard.index: _current_copies(view, shard) for shard in shards}
+    lacking = [shard for shard in shards if counts[shard.index] < wanted]
+    in_sync = sum(min(count, wanted) for count in counts.values())
     message = f"{in_sync} of {wanted * len(shards)} replicas are in sync."
     if lacking:
         message += f" Waiting for replicas in {named('shard', [shard.index for shard in lacking])}."
         return ReplicationHealthy.REPLICAS_NOT_IN_SYNC(message)
     return ReplicationHealthy.IN_SYNC(message)
+
+
+def _current_copies(view: ClusterView, shard: Shard) -> int:
+    """Count the replicas in sync. Without the master's verdict, the evidence of the other members decides."""
+    return sum(shard.master is not None or not is_stale(view, shard, one) for one in shard.healthy_replicas)
 
 
 def _restored(spec: ClusterSpec, draft: Draft) -> tuple[Condition, ...]:
