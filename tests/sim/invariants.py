@@ -143,7 +143,7 @@ def writable_slots(cluster: Cluster, now_ms: int) -> int:
     """Return the slots for which a process would accept a write now."""
     if not is_serving(cluster) or not cluster.availability.is_ok or now_ms > cluster.gate.deadline_ms:
         return 0
-    if cluster.state.blocking.pauses:
+    if cluster.state.blocking.pauses or cluster.state.replication.synchronous.refusal(True) is not None:
         return 0
     # The source of a key-by-key migration redirects all writes once the slot is empty.
     keyspaces = cluster.state.keyspaces

@@ -184,7 +184,8 @@ class Audit:
         processes: set[object] = set()
         for write in sorted(journal.acknowledged, key=lambda one: one.acknowledged_ms):
             # The epochs start again if no member of the cluster has survived.
-            is_new = write.process not in processes or self._destroyed.get(newest, NEVER) <= write.sent_ms
+            is_destroyed = self._destroyed.get(newest, NEVER) <= write.acknowledged_ms
+            is_new = write.process not in processes or is_destroyed
             if newest is None or write.epoch > newest.epoch or is_new:
                 newest = write
                 processes.add(write.process)

@@ -106,6 +106,9 @@ class Promises:
             return all(one.effect is Effect.CONTROL or one.drift_percent for one in causes)
         if len(causes) == 1 and causes[0].effect is Effect.PLANNED:
             return layout.replicas > 0
+        is_service_stuck = layout.topology == "Replicated" and any(one.api == "read-only" for one in causes)
+        if is_service_stuck and any(one.disk for one in causes):
+            return False  # The Service cannot follow the switchover of a sick master.
         faults = [one for one in causes if one.effect is not Effect.CONTROL]
         if len(faults) == 1 and faults[0].step.name == "kill" and not faults[0].hits_master:
             return len(faults[0].victims) == 1
