@@ -19,6 +19,8 @@ from redoubt.replication.history import History, Point, Verdict, parse_history
 from redoubt.state.server import ServerState
 
 FILE_NAME: Final = "unreplicated-write.conf"
+# The age of the stored position adds to the time in which a lost write counts as in transit.
+REFRESH_MS: Final = IN_TRANSIT_MS // 8
 log = logging.getLogger("redoubt")
 
 
@@ -38,7 +40,7 @@ class UnreplicatedWrite(FileJob):
 
     def keep(self, point: Point, now_ms: int) -> None:
         """Store a later position, unless the last one is still recent or waits for the disk."""
-        is_due = self.point is None or now_ms - self._written_ms >= IN_TRANSIT_MS
+        is_due = self.point is None or now_ms - self._written_ms >= REFRESH_MS
         if is_due and not self._is_busy and (self.point is None or point.text() != self.point.text()):
             self.point, self._written_ms, self._is_busy = point, now_ms, True
             self.state.request(WriteFile(self, self._path(), [point.text().encode() + b"\n"], is_last=True))
