@@ -104,7 +104,9 @@ class UnsavedWrites(ChangeListener):
 
     def _mark_last_write(self) -> None:
         is_ahead = (self.state.replication.data_epoch, self._last_write_offset) != self.position
-        if self._last_write_offset and is_ahead and not self.state.replication.is_replica:
+        # Slot migrations also append to the stream, and raise the epoch, without a change to save.
+        is_unsaved = self.dump.changes_made() > self.dump.changes_saved
+        if self._last_write_offset and is_ahead and is_unsaved and not self.state.replication.is_replica:
             self._write(self._last_write_offset)
 
     def _depends_on_snapshots(self) -> bool:

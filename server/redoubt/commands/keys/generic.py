@@ -100,6 +100,8 @@ def _delete(ctx: Session, argv: list[bytes], is_lazy: bool = False) -> Reply:
                 reclaim_gaps(ctx)
     if deleted:
         ctx.elements = deleted
+        if ctx.is_master_link and ctx.state.cluster is not None:
+            ctx.state.cluster.note_replicated_deletion(argv[1], deleted)
     return deleted
 
 
