@@ -257,3 +257,12 @@ def test_a_real_server_forks_while_it_builds_and_keeps_its_file_without_the_libr
             assert b"pip install 'redoubt[search]'" in client.ask(*addition(0)).text
     finally:
         server.clean()
+
+
+@pytest.mark.parametrize(("quantization", "is_valid"), [("BIN", True), ("NOQUANT", True), ("Q8", False)])
+def test_a_payload_may_have_nan_in_the_scale_that_redis_leaves_uninitialized(client, quantization, is_valid):
+    client.ask("VADD", "v", "VALUES", 2, 3, 4, "a", quantization)
+    client.harness.node.state.keyspaces[0].peek(b"v", 0).members.scales[4:8] = b"\xff" * 4
+    with np.errstate(invalid="ignore"):
+        payload = client.ask("DUMP", "v")
+    assert (client.ask("RESTORE", "copy", 0, payload) == OK) == is_valid

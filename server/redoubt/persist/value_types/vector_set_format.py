@@ -22,7 +22,7 @@ from redoubt.data.vector_sets.exported_graph import ExportedGraph
 from redoubt.data.vector_sets.imported_graph import ImportedGraph
 from redoubt.data.vector_sets.projection import matrix_bytes, matrix_slice
 from redoubt.data.vector_sets.quantization import to_stored
-from redoubt.data.vector_sets.shape import M_DEFAULT, Element, Shape
+from redoubt.data.vector_sets.shape import M_DEFAULT, Q8, Element, Shape
 from redoubt.data.vector_sets.value import VectorSet, VectorSetView
 from redoubt.persist.codec.module_fields import ModuleSource, ModuleWriter
 from redoubt.persist.codec.source import RdbSource
@@ -147,6 +147,8 @@ class VectorSetReader(ValueReader):
         batch, self.batch = self.batch, _Batch()
         parameters, counts = np.frombuffer(batch.parameters, np.int64), np.array(batch.parameter_counts)
         scales = parameters[counts.cumsum() - 1].astype("<i8")
+        if vector_set.shape.quantization != Q8:
+            scales &= 0xFFFF_FFFF  # Redis leaves the second scale uninitialized, so it can be NaN.
         try:
             vector_set.members.extend(
                 [*batch.blobs], batch.attributes, [*batch.blobs.values()], scales.tobytes()
