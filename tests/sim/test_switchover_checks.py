@@ -105,7 +105,9 @@ def test_a_forced_promotion_beats_a_back_out_that_it_has_not_heard_of():
     assert get(group.us) == b"old"
 
 
-def test_both_operators_report_the_obstacle():
+def test_both_operators_report_the_obstacle(monkeypatch):
+    # The simulation creates no ACL users, so the message would name the link's user forever.
+    monkeypatch.setattr("redoubt_operator.plan.status.cluster_status.users_applied", lambda *_: ())
     stage = Audited(replicasPerShard=0)
     sites = stage.sites.values()
     stage.wait(lambda: all(one.condition("SwitchoverReady")[0] == "True" for one in sites), "the checks")
