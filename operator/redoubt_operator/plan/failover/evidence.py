@@ -12,9 +12,12 @@ from redoubt_operator.plan.failover.quorum import VOTERS_MIN, voter_list
 def proof_of_master_death(view: ClusterView, shard: Shard) -> str:
     """Return the evidence that the shard's last master is dead, or "" if there is none."""
     owner_ids = shard.owner_ids
+    # A restart ends only the term that the status has recorded. The new process may have won a later one.
+    has_later_term = 0 < shard.last_master_epoch < shard.epoch_seen
     for server in shard.unreachable:
         was_restarted = (
-            server.recorded_restarts is not None
+            not has_later_term
+            and server.recorded_restarts is not None
             and server.pod.container.restart_count > server.recorded_restarts
         )
         if _has_exited(view, server):
