@@ -19,7 +19,8 @@ from redoubt.replication.history import History, Point, Verdict, parse_history
 from redoubt.state.server import ServerState
 
 FILE_NAME: Final = "unreplicated-write.conf"
-# The age of the stored position adds to the time in which a lost write counts as in transit.
+# The age of the stored position adds to the time in which a lost write counts as in transit, so
+# this interval must stay well below IN_TRANSIT_MS.
 REFRESH_MS: Final = IN_TRANSIT_MS // 8
 log = logging.getLogger("redoubt")
 

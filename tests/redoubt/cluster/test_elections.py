@@ -458,7 +458,7 @@ def test_the_operators_order_is_refused_while_the_master_serves() -> None:
     assert requests(made.peers[SECOND]) == []
 
 
-def test_the_operators_order_is_obeyed_if_the_master_answers_without_its_slots() -> None:
+def test_the_operators_command_runs_if_the_master_answers_without_its_slots() -> None:
     made = stage()
     master = made.peers[MASTER]
     master.slots = 0

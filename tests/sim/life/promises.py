@@ -81,7 +81,7 @@ class Promises:
             copies <= self.layout.replicas
             and not is_recent
             and old.member == self.cluster.master_of(journal.shard)
-            and old.is_in(self.audit.history_of(old.member, journal))  # The audit judges a lost write.
+            and old.is_in(self.audit.history_of(old.member, journal))  # The audit checks a lost write.
         ):
             raise Violation("status", f"ReplicationHealthy is true, but a replica still lacks {old}")
 

@@ -52,7 +52,7 @@ def literal_prefix(pattern: bytes, names: Sequence[bytes]) -> str:
     """Return the start that a pattern's names share, as a value for `key-prefixes`, or "".
 
     The prefix can extend past a `*`, such as the constant version in Django's `:1:`. The first characters of
-    an ID can agree by chance, so the prefix then ends with a whole word.
+    an ID can agree at random, so the prefix then ends with a whole word.
     """
     equal = takewhile(lambda pair: pair[0] == pair[1], zip(min(names), max(names), strict=False))
     shared = bytes(byte for byte, _ in equal).rstrip((ascii_letters + digits).encode())

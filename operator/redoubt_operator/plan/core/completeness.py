@@ -52,7 +52,7 @@ def is_bootstrapping(gaps: Iterable[Gap]) -> bool:
 
 
 def has_loss(gaps: Iterable[Gap]) -> bool:
-    """Return whether the cluster has lost data, and nobody has acknowledged the loss."""
+    """Return whether the cluster has lost data, and no user has acknowledged the loss."""
     return any(one.reason is GapReason.DATA_LOST for one in gaps)
 
 

@@ -2,7 +2,7 @@
 
 A Pod that is in sync has the data, but may still fail every write as a master. The spec cannot show that:
 a LimitRange or a webhook sets the real memory limit, and only a save shows whether a snapshot fits a volume.
-This module therefore judges the member that Kubernetes has created.
+This module therefore checks the member that Kubernetes has created.
 
 The master is the standard. A member that is no worse than its master passes, so a full shard can be updated,
 and an update that corrects or reverts a mistake is never halted by that mistake.
