@@ -74,8 +74,9 @@ spec:
         labelSelectorPath: .status.selector
     schema:
       openAPIV3Schema:
+        description: RedoubtCluster is a Redis-compatible cluster that the operator manages. Version v1beta1
+          has the same fields and describes them.
         type: object
-        description: RedoubtCluster is a Redis-compatible cluster that the operator manages.
         required:
         - spec
         x-kubernetes-validations:
@@ -173,19 +174,10 @@ spec:
                 enum:
                 - Cluster
                 - Replicated
-                description: '`Cluster` distributes the hash slots across shards and requires cluster-aware
-                  clients. `Replicated` runs one master with replicas and works with any Redis client.
-                  Changing the topology causes a rolling update. Defaults to `Cluster`.'
               standalone:
                 type: boolean
-                description: In the Replicated topology, refuses cluster commands as a standalone Redis
-                  does. Cluster clients then cannot connect. Changes apply without a restart. Defaults
-                  to `false`.
               hibernate:
                 type: boolean
-                description: 'Hibernates the cluster: the operator saves the data, stops all Pods and
-                  keeps the volumes. Set `false` to resume. Requires `storage` and persistence. Defaults
-                  to `false`.'
               hibernationSchedule:
                 type: object
                 properties:
@@ -193,31 +185,22 @@ spec:
                     type: string
                     minLength: 1
                     maxLength: 200
-                    description: Schedule for hibernating, in five-field cron format. For example, `0
-                      20 * * 1-5` stops all Pods at 20:00 on weekdays.
                   wake:
                     type: string
                     minLength: 1
                     maxLength: 200
-                    description: Schedule for resuming, in five-field cron format.
                   timeZone:
                     type: string
                     minLength: 1
                     maxLength: 100
-                    description: IANA time zone of both schedules, such as `Europe/Berlin`. Defaults to
-                      `UTC`.
                 required:
                 - sleep
                 - wake
-                description: Schedule for automatic hibernation and resumption.
               shards:
                 type: integer
                 format: int32
                 minimum: 1
                 maximum: 100
-                description: Number of shards, each with one master. Changing the number reshards the
-                  cluster online. Scale-in drains and removes the highest-numbered shards. In the Replicated
-                  topology, the value must be 1 or unset. Defaults to `3`.
               autoscaling:
                 type: object
                 properties:
@@ -226,8 +209,6 @@ spec:
                     enum:
                     - Apply
                     - Recommend
-                    description: '`Apply` scales the cluster. `Recommend` only reports a recommendation
-                      in `status.autoscaling`. Defaults to `Apply`.'
                   memory:
                     type: object
                     properties:
@@ -237,21 +218,15 @@ spec:
                         - rule: isQuantity(self) && self.matches('^[0-9.]')
                           message: must be a number. Write 1Gi or 1G instead of 1GB
                         maxLength: 32
-                        description: Lower bound of the memory limit.
                       max:
                         type: string
                         x-kubernetes-validations:
                         - rule: isQuantity(self) && self.matches('^[0-9.]')
                           message: must be a number. Write 1Gi or 1G instead of 1GB
                         maxLength: 32
-                        description: Upper bound of the memory limit.
                     required:
                     - min
                     - max
-                    description: Bounds for vertical scaling of `spec.resources.limits.memory`, which
-                      must be set. An increase resizes the Pods in place on Kubernetes 1.33 or later.
-                      A decrease, or an increase that Kubernetes cannot apply in place, causes a rolling
-                      update. If unset, the memory limit is not autoscaled.
                   shards:
                     type: object
                     properties:
@@ -260,69 +235,49 @@ spec:
                         format: int32
                         minimum: 1
                         maximum: 100
-                        description: Lower bound of the shard count.
                       max:
                         type: integer
                         format: int32
                         minimum: 1
                         maximum: 100
-                        description: Upper bound of the shard count.
                     required:
                     - min
                     - max
-                    description: Bounds for horizontal scaling. The operator adds shards when the memory
-                      limit cannot grow further or a master exceeds `commandsPerSecond`. Not allowed in
-                      the Replicated topology. If unset, the shard count is not autoscaled.
                   commandsPerSecond:
                     type: integer
                     format: int32
                     minimum: 1
                     maximum: 100000000
-                    description: Throughput threshold per master. The operator adds shards when a master
-                      exceeds the threshold. If unset, throughput does not trigger scaling.
                   evictionsPerSecond:
                     type: integer
                     format: int32
                     minimum: 1
                     maximum: 100000000
-                    description: Eviction rate threshold per member. The operator adds memory, and then
-                      shards, when a member exceeds the threshold. With an `allkeys-*` eviction policy,
-                      memory usage does not trigger a scale-up. For a cache, prefer `targetHitRatioPercent`.
                   targetHitRatioPercent:
                     type: integer
                     format: int32
                     minimum: 1
                     maximum: 99
-                    description: Hit ratio that a cache should reach. The operator chooses the smallest
-                      size within the bounds that reaches the target, and evicts keys to shrink an oversized
-                      cache. Requires an `allkeys-*` eviction policy, and excludes `evictionsPerSecond`.
                   scaleDownDelay:
                     anyOf:
                     - type: integer
                     - type: string
                     pattern: ^([0-9]{1,6}[dhms]){1,4}$|^[0-9]{1,9}$
                     x-kubernetes-int-or-string: true
-                    description: 'Stabilization window: the operator scales down only to the largest size
-                      that the load has needed during this period. Defaults to `24h`.'
                   calmFor:
                     anyOf:
                     - type: integer
                     - type: string
                     pattern: ^([0-9]{1,6}[dhms]){1,4}$|^[0-9]{1,9}$
                     x-kubernetes-int-or-string: true
-                    description: 'Deprecated: use `scaleDownDelay`.'
                 x-kubernetes-validations:
                 - rule: '!has(self.scaleDownDelay) || !has(self.calmFor)'
                   message: calmFor is the deprecated name of scaleDownDelay, so set only scaleDownDelay
-                description: Autoscaling of the memory limit and the shard count. Set `memory`, `shards`
-                  or both.
               replicasPerShard:
                 type: integer
                 format: int32
                 minimum: 0
                 maximum: 5
-                description: Number of replicas for each master. High availability requires at least 1.
-                  Defaults to `1`.
               durability:
                 type: object
                 properties:
@@ -331,60 +286,38 @@ spec:
                     enum:
                     - Asynchronous
                     - Synchronous
-                    description: '`Synchronous` acknowledges a write after replicas have confirmed the
-                      write, and promotes only a member that has every acknowledged write. `Asynchronous`
-                      ignores the other settings. Defaults to `Asynchronous`.'
                   replicas:
                     type: integer
                     format: int32
                     minimum: 1
-                    description: Number of replicas that must confirm each write. At most `replicasPerShard`.
-                      Defaults to `1`.
                   whenUnavailable:
                     type: string
                     enum:
                     - Block
                     - Degrade
-                    description: Behavior of a shard with too few replicas. `Block` rejects writes with
-                      NOREPLICAS. `Degrade` acknowledges writes with fewer copies. Defaults to `Block`.
                   fsync:
                     type: boolean
-                    description: 'Also waits until the master and the confirming replicas have fsynced
-                      the write. Requires `storage`, `persistence.mode: aof` and `persistence.fsync: always`.
-                      Defaults to `false`.'
-                description: Synchronous replication. Changes apply without a restart.
               failover:
                 type: object
                 properties:
                   tieBreaker:
                     type: boolean
-                    description: Fences and replaces an unreachable master. If false, waits for proof
-                      of its death. Defaults to `true`.
                   keepCopiesFor:
                     anyOf:
                     - type: integer
                     - type: string
                     pattern: ^([0-9]{1,6}[dhms]){1,4}$|^[0-9]{1,9}$
                     x-kubernetes-int-or-string: true
-                    description: Time after which the operator deletes a file or volume in `status.keptCopies`,
-                      with any writes that exist only there. If unset, only `InFlight` files expire, after
-                      24 hours.
-                description: Failover without a quorum.
               maxReplicaLag:
                 type: string
                 x-kubernetes-validations:
                 - rule: isQuantity(self) && self.matches('^[0-9.]')
                   message: must be a number. Write 1Gi or 1G instead of 1GB
                 maxLength: 32
-                description: Maximum replication lag in bytes, such as `16Mi`, for a replica to receive
-                  traffic from the Service `<cluster>-replicas`. If unset, lag is not limited.
               image:
                 type: string
                 minLength: 1
                 maxLength: 500
-                description: Container image of the server. Changing the image causes a rolling update.
-                  If unset, new Pods use the operator's default image (`REDOUBT_SERVER_IMAGE`) and running
-                  Pods keep their image.
               resources:
                 type: object
                 properties:
@@ -400,41 +333,30 @@ spec:
                         maxItems: 0
                         minProperties: 1
                         maxProperties: 0
-                        description: CPU cores, such as `0.5` or `500m`.
                       memory:
                         x-kubernetes-int-or-string: true
-                        description: Memory, such as `512Mi`.
                         x-kubernetes-validations:
                         - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                           message: must be a number. Write 1Gi or 1G instead of 1GB
                       ephemeral-storage:
                         x-kubernetes-int-or-string: true
-                        description: Local ephemeral storage, such as `1Gi`.
                         x-kubernetes-validations:
                         - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                           message: must be a number. Write 1Gi or 1G instead of 1GB
                       memroy:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name.
                       memeory:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name.
                       memoy:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name.
                       mem:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name.
                       Memory:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name.
                       cpus:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name.
                       CPU:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name.
-                    description: CPU and memory requests.
                   limits:
                     type: object
                     maxProperties: 10
@@ -447,45 +369,30 @@ spec:
                         maxItems: 0
                         minProperties: 1
                         maxProperties: 0
-                        description: CPU cores, such as `0.5` or `500m`.
                       memory:
                         x-kubernetes-int-or-string: true
-                        description: Memory, such as `512Mi`.
                         x-kubernetes-validations:
                         - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                           message: must be a number. Write 1Gi or 1G instead of 1GB
                       ephemeral-storage:
                         x-kubernetes-int-or-string: true
-                        description: Local ephemeral storage, such as `1Gi`.
                         x-kubernetes-validations:
                         - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                           message: must be a number. Write 1Gi or 1G instead of 1GB
                       memroy:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name.
                       memeory:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name.
                       memoy:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name.
                       mem:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name.
                       Memory:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name.
                       cpus:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name.
                       CPU:
                         x-kubernetes-int-or-string: true
-                        description: Misspelled name.
-                    description: CPU and memory limits. A server's `maxmemory` derives from its memory
-                      limit.
-                description: Compute resources of the `server` container. CPU changes and memory increases
-                  resize the Pods in place on Kubernetes 1.33 or later. A memory decrease, or a change
-                  that Kubernetes cannot apply in place, causes a rolling update.
               memory:
                 type: object
                 properties:
@@ -494,9 +401,6 @@ spec:
                     format: int32
                     minimum: 10
                     maximum: 90
-                    description: '`maxmemory` as a percentage of the container''s memory limit. If unset,
-                      the operator computes `maxmemory` by subtracting headroom for the process, buffers
-                      and snapshots.'
                   evictionPolicy:
                     type: string
                     enum:
@@ -510,9 +414,6 @@ spec:
                     - volatile-ttl
                     - allkeys-lrm
                     - volatile-lrm
-                    description: Eviction policy (`maxmemory-policy`) that applies when a server reaches
-                      `maxmemory`. Defaults to `noeviction`.
-                description: '`maxmemory` and eviction policy. Changes apply without a restart.'
               storage:
                 type: object
                 properties:
@@ -522,30 +423,19 @@ spec:
                     - rule: isQuantity(self) && self.matches('^[0-9.]')
                       message: must be a number. Write 1Gi or 1G instead of 1GB
                     maxLength: 32
-                    description: Size of each PersistentVolumeClaim. Volumes can grow but not shrink.
                   className:
                     type: string
                     pattern: ^([a-z0-9][-.a-z0-9]*)?$
                     maxLength: 253
-                    description: Name of the StorageClass. If unset, the default StorageClass is used.
-                      Changing this field replaces the members in a rolling update.
                   reclaim:
                     type: string
                     enum:
                     - Retain
                     - Delete
-                    description: Retention policy for PersistentVolumeClaims when the RedoubtCluster is
-                      deleted. `Retain` keeps the claims, and a new RedoubtCluster with the same name
-                      adopts the claims. `Delete` deletes the claims and their data. Defaults to `Retain`.
                   autoReplace:
                     type: boolean
-                    description: Replaces a member whose volume is on a lost node or has damaged files,
-                      if the master has the data. `reclaim` applies to the old claim. Defaults to `true`.
                 required:
                 - size
-                description: Persistent storage, with one PersistentVolumeClaim for each member. If unset,
-                  a member's data is lost with its Pod. Adding storage replaces the members in a rolling
-                  update. Storage cannot be removed once a master uses it.
               persistence:
                 type: object
                 properties:
@@ -555,20 +445,12 @@ spec:
                     - none
                     - rdb
                     - aof
-                    description: '`none` disables persistence. `rdb` writes RDB snapshots at shutdown
-                      and at the save points in `config.save` (by default `3600 1 300 100 60 10000`).
-                      `aof` adds an append-only file (AOF). Changes apply without a restart. If unset,
-                      the mode is `rdb` with `storage` and `none` without. Without `storage`, the files
-                      are lost with the Pod.'
                   fsync:
                     type: string
                     enum:
                     - always
                     - everysec
                     - 'no'
-                    description: AOF fsync policy (`appendfsync`). Applies only in mode `aof`. Defaults
-                      to `everysec`.
-                description: RDB and AOF persistence in `/data`.
               config:
                 type: object
                 maxProperties: 100
@@ -580,53 +462,36 @@ spec:
                   minProperties: 1
                   maxProperties: 0
                   maxLength: 1000
-                description: Additional `redis.conf` directives. Most directives apply without a restart.
-                  Directives that the operator manages are rejected.
               auth:
                 type: object
                 properties:
                   enabled:
                     type: boolean
-                    description: Whether the `default` user needs a password. With `false`, every client
-                      that reaches the cluster has all permissions. The operator and the members keep
-                      using the password. Defaults to `true`.
                   secretName:
                     type: string
                     pattern: ^[a-z0-9][-.a-z0-9]*$
                     maxLength: 253
-                    description: Name of a Secret that holds the password of the `default` user. If unset,
-                      the operator generates the Secret `<cluster>-auth`.
                   secretKey:
                     type: string
                     pattern: ^[-._a-zA-Z0-9]+$
                     maxLength: 253
-                    description: Key of the password in the Secret `secretName`. Defaults to `password`.
                   keepPreviousFor:
                     anyOf:
                     - type: integer
                     - type: string
                     pattern: ^([0-9]{1,6}[dhms]){1,4}$|^[0-9]{1,9}$
                     x-kubernetes-int-or-string: true
-                    description: Grace period during which the previous password stays valid after a rotation.
-                      Set `0` to revoke a leaked password immediately. Defaults to `1h`.
                   rotateEvery:
                     anyOf:
                     - type: integer
                     - type: string
                     pattern: ^([0-9]{1,6}[dhms]){1,4}$|^[0-9]{1,9}$
                     x-kubernetes-int-or-string: true
-                    description: Interval for automatic rotation of the generated password in `<cluster>-auth`,
-                      such as `90d`. Must be at least `1m`. The operator never rotates a Secret that you
-                      created. If unset, automatic rotation is off.
                   defaultUser:
                     type: string
                     enum:
                     - Enabled
                     - Disabled
-                    description: Whether clients can authenticate as the `default` user. With `Disabled`,
-                      clients must use an ACL user from `spec.users`. The operator and the members then
-                      use dedicated ACL users with the `spec.auth` password. Defaults to `Enabled`.
-                description: Password authentication and password rotation for the `default` user.
                 x-kubernetes-validations:
                 - rule: '!has(self.secretKey) || self.secretKey == ''password'' || has(self.secretName)'
                   message: secretKey requires secretName, because the generated Secret uses the key password
@@ -642,17 +507,10 @@ spec:
                     - 'Off'
                     - Allowed
                     - Required
-                    description: '`Allowed` accepts TLS and plaintext on the client and metrics ports,
-                      and encrypts traffic between members. `Required` accepts only TLS. `Off` disables
-                      TLS and needs quotes in YAML. You must set `mode` if you set any other `tls` field.
-                      Defaults to `Off`.'
                   certificateSecretName:
                     type: string
                     pattern: ^[a-z0-9][-.a-z0-9]*$
                     maxLength: 253
-                    description: Name of a `kubernetes.io/tls` Secret with `tls.crt`, `tls.key` and `ca.crt`
-                      for the members. If neither this field nor `issuerRef` is set, the operator issues
-                      a certificate from a self-signed CA.
                   issuerRef:
                     type: object
                     properties:
@@ -660,27 +518,19 @@ spec:
                         type: string
                         pattern: ^[a-z0-9][-.a-z0-9]*$
                         maxLength: 253
-                        description: Name of the issuer.
                       kind:
                         type: string
                         pattern: ^[-a-zA-Z0-9]+$
                         maxLength: 63
-                        description: 'Kind of the issuer: `Issuer` (in the cluster''s namespace), `ClusterIssuer`,
-                          or an external issuer kind in `group`. Defaults to `Issuer`.'
                       group:
                         type: string
                         pattern: ^[a-z0-9][-.a-z0-9]*$
                         maxLength: 253
-                        description: API group of the issuer. Defaults to `cert-manager.io`.
                     required:
                     - name
-                    description: cert-manager issuer for the members' certificate. Mutually exclusive
-                      with `certificateSecretName`.
                   commonName:
                     type: string
                     maxLength: 64
-                    description: Common name to request from `issuerRef`. An empty string requests none.
-                      If unset, a new Certificate uses the name of the cluster.
                   keyType:
                     type: string
                     enum:
@@ -689,19 +539,12 @@ spec:
                     - RSA-4096
                     - ECDSA-256
                     - ECDSA-384
-                    description: Algorithm and size of the private key for `issuerRef`. If unset, a new
-                      Certificate uses `RSA-2048`.
                   clientAuthentication:
                     type: string
                     enum:
                     - None
                     - Optional
                     - Required
-                    description: Client certificate authentication (mTLS). `Required` makes TLS clients
-                      present a certificate signed by `ca.crt`. `Optional` verifies a certificate only
-                      if the client presents one. Clients still need a password, unless their user has
-                      a certificate URI. Defaults to `None`.
-                description: TLS and mTLS for client, replication, cluster bus and metrics traffic.
                 x-kubernetes-validations:
                 - rule: has(self.mode) || (!has(self.certificateSecretName) && !has(self.issuerRef) &&
                     !has(self.clientAuthentication))
@@ -720,24 +563,16 @@ spec:
                     - LoadBalancer
                     - HostPort
                     - Gateway
-                    description: How external clients reach the members. `NodePort` and `LoadBalancer`
-                      create a Service for each member. `HostPort` opens a port on each member's node
-                      without a Service. `Gateway` routes by TLS hostname (SNI) through a shared Gateway.
                   nodeAddress:
                     type: string
                     enum:
                     - InternalIP
                     - ExternalIP
-                    description: Node address type to advertise to external clients with `NodePort` and
-                      `HostPort`. `ExternalIP` requires the operator's optional permission to read Nodes.
-                      Defaults to `InternalIP`.
                   hostPort:
                     type: integer
                     format: int32
                     minimum: 1024
                     maximum: 60000
-                    description: First port of the host port range. Required with type `HostPort`. Each
-                      shard uses 16 ports. Changing this field causes a rolling update.
                   gateway:
                     type: object
                     properties:
@@ -745,57 +580,44 @@ spec:
                         type: string
                         pattern: ^[a-z0-9][-.a-z0-9]*$
                         maxLength: 253
-                        description: Name of the Gateway. The Gateway needs a TLS listener in Passthrough
-                          mode.
                       domain:
                         type: string
                         minLength: 3
                         maxLength: 200
-                        description: DNS domain for the members' hostnames, such as `redis.example.com`.
-                          A wildcard DNS record for the domain must point to the Gateway.
                       namespace:
                         type: string
                         pattern: ^[a-z0-9][-.a-z0-9]*$
                         maxLength: 63
-                        description: Namespace of the Gateway. If unset, the cluster's namespace is used.
                       sectionName:
                         type: string
                         pattern: ^[a-z0-9][-.a-z0-9]*$
                         maxLength: 253
-                        description: Name of the listener to attach to, if the Gateway has several listeners.
                       port:
                         type: integer
                         format: int32
                         minimum: 1
                         maximum: 65535
-                        description: Port of the listener. Defaults to `6379`.
                     required:
                     - name
                     - domain
-                    description: Gateway API settings. Required with type `Gateway`.
                   annotations:
                     type: object
                     maxProperties: 100
                     additionalProperties:
                       type: string
                       maxLength: 1000
-                    description: Annotations for the external Services, such as cloud load balancer settings.
                   loadBalancerClass:
                     type: string
                     minLength: 1
                     maxLength: 253
-                    description: '`loadBalancerClass` of the external Services.'
                   sourceRanges:
                     type: array
                     maxItems: 100
                     items:
                       type: string
                       maxLength: 50
-                    description: CIDR ranges that may connect with type `LoadBalancer`, such as `10.0.0.0/8`.
                 required:
                 - type
-                description: External access for clients outside Kubernetes. If unset, the operator creates
-                  only in-cluster Services.
               users:
                 type: array
                 maxItems: 100
@@ -805,8 +627,6 @@ spec:
                     name:
                       type: string
                       maxLength: 128
-                      description: Name of the ACL user. The name must not contain whitespace, and `default`
-                        is reserved.
                       x-kubernetes-validations:
                       - rule: self != 'default'
                         message: the name default is reserved, so use spec.auth to configure the default
@@ -819,18 +639,12 @@ spec:
                       type: string
                       pattern: ^[a-z0-9][-.a-z0-9]*$
                       maxLength: 253
-                      description: Name of the Secret with the user's passwords. Every value in the Secret
-                        is a valid password, so old and new passwords can overlap during a rotation. Required
-                        unless `acl` has a `cert=` rule.
                     acl:
                       type: array
                       maxItems: 100
                       items:
                         type: string
                         maxLength: 256
-                      description: ACL rules in `ACL SETUSER` syntax, such as `~app:*` and `+@read`. Password
-                        rules, `on`, `off` and `reset` are not allowed. A user without rules has no permissions.
-                        With `cert=URI`, a client certificate with that URI logs in as the user.
                       x-kubernetes-validations:
                       - rule: '!self.exists(rule, rule.matches(''^([<>#!]|(?i:nopass|resetpass)$)''))'
                         message: password rules are not allowed, so use passwordSecretName
@@ -844,23 +658,18 @@ spec:
                           type: integer
                           format: int32
                           minimum: 1
-                          description: Open connections.
                         commandsPerSecond:
                           type: integer
                           format: int32
                           minimum: 1
-                          description: Commands per second.
                         cpu:
                           x-kubernetes-int-or-string: true
                           minimum: 1
                           pattern: ^[1-9][0-9]{0,5}m?$
-                          description: CPU time, such as `250m`.
                         bandwidth:
                           x-kubernetes-int-or-string: true
                           minimum: 1
                           pattern: ^[1-9][0-9]{0,11}([KMG]i|[kMG])?$
-                          description: Bytes per second, such as `50Mi`.
-                      description: Limits of the user on each server.
                   required:
                   - name
                   x-kubernetes-validations:
@@ -869,8 +678,6 @@ spec:
                 x-kubernetes-list-type: map
                 x-kubernetes-list-map-keys:
                 - name
-                description: ACL users in addition to `default`. The operator applies changes to every
-                  member without a restart.
               userPolicy:
                 type: object
                 properties:
@@ -881,8 +688,6 @@ spec:
                       type: string
                       maxLength: 63
                       pattern: ^(\*|[a-z0-9]([-a-z0-9]*[a-z0-9])?)$
-                    description: Namespaces whose RedoubtUsers the cluster accepts. `*` allows every namespace,
-                      and an empty list allows none. If unset, only the cluster's own namespace is allowed.
                   keys:
                     type: array
                     maxItems: 100
@@ -890,9 +695,6 @@ spec:
                       type: string
                       maxLength: 128
                       pattern: ^[!#-\[\]-~]+$
-                    description: Key patterns that a user may request. `app:*` also allows narrower patterns
-                      such as `app:cart:*`. `$(NAMESPACE)` stands for the user's namespace. Defaults to
-                      `[*]`.
                   channels:
                     type: array
                     maxItems: 100
@@ -900,8 +702,6 @@ spec:
                       type: string
                       maxLength: 128
                       pattern: ^[!#-\[\]-~]+$
-                    description: Pub/Sub channel patterns that a user may request. If unset, the patterns
-                      in `keys` apply.
                   commands:
                     type: array
                     maxItems: 100
@@ -909,9 +709,6 @@ spec:
                       type: string
                       maxLength: 40
                       pattern: ^(@[a-z]+|[a-z][-a-z0-9_.]*(\|[-a-z0-9_]+)?)$
-                    description: Commands and categories that a user may request, in lowercase. `@all`
-                      allows any request. A command that both this list and the user name is exempt from
-                      denied categories. Defaults to `[@all, info]`.
                   deniedCommands:
                     type: array
                     maxItems: 32
@@ -919,15 +716,9 @@ spec:
                       type: string
                       maxLength: 40
                       pattern: ^(@[a-z]+|[a-z][-a-z0-9_.]*(\|[-a-z0-9_]+)?)$
-                    description: Commands and categories that are removed from every user, in lowercase.
-                      `@admin` is always removed. Defaults to `[@dangerous, function]`.
                   certificateUri:
                     type: string
                     maxLength: 256
-                    description: URI of the client certificate that logs in as a RedoubtUser, such as
-                      `spiffe://cluster.local/ns/$(NAMESPACE)/sa/$(NAME)`. The variables stand for the
-                      namespace and the name of the RedoubtUser. Needs `tls.clientAuthentication`. If
-                      unset, users need a password.
                     pattern: ^[a-z]+://([-.:@_a-zA-Z0-9]+/)*\$\(NAMESPACE\)/([-.:@_a-zA-Z0-9]+/)*\$\(NAME\)$
                   defaultLimits:
                     type: object
@@ -936,23 +727,18 @@ spec:
                         type: integer
                         format: int32
                         minimum: 1
-                        description: Open connections.
                       commandsPerSecond:
                         type: integer
                         format: int32
                         minimum: 1
-                        description: Commands per second.
                       cpu:
                         x-kubernetes-int-or-string: true
                         minimum: 1
                         pattern: ^[1-9][0-9]{0,5}m?$
-                        description: CPU time, such as `250m`.
                       bandwidth:
                         x-kubernetes-int-or-string: true
                         minimum: 1
                         pattern: ^[1-9][0-9]{0,11}([KMG]i|[kMG])?$
-                        description: Bytes per second, such as `50Mi`.
-                    description: Limits on each server that apply unless a user sets its own.
                   maxLimits:
                     type: object
                     properties:
@@ -960,25 +746,18 @@ spec:
                         type: integer
                         format: int32
                         minimum: 1
-                        description: Open connections.
                       commandsPerSecond:
                         type: integer
                         format: int32
                         minimum: 1
-                        description: Commands per second.
                       cpu:
                         x-kubernetes-int-or-string: true
                         minimum: 1
                         pattern: ^[1-9][0-9]{0,5}m?$
-                        description: CPU time, such as `250m`.
                       bandwidth:
                         x-kubernetes-int-or-string: true
                         minimum: 1
                         pattern: ^[1-9][0-9]{0,11}([KMG]i|[kMG])?$
-                        description: Bytes per second, such as `50Mi`.
-                    description: Maximum limits. A higher or missing limit is lowered to these.
-                description: Namespaces that may create RedoubtUsers, and the maximum permissions of those
-                  users.
               placement:
                 type: object
                 properties:
@@ -988,13 +767,10 @@ spec:
                     - Preferred
                     - Required
                     - None
-                    description: Node anti-affinity between the members of a shard. `spread.nodes` takes
-                      precedence. Defaults to `Preferred`.
                   zoneKey:
                     type: string
                     minLength: 1
                     maxLength: 317
-                    description: Node label that identifies the zone. If unset, the label is `topology.kubernetes.io/zone`.
                   spread:
                     type: object
                     properties:
@@ -1004,71 +780,48 @@ spec:
                         - Required
                         - Preferred
                         - 'Off'
-                        description: Node anti-affinity between the members of a shard. With `Required`,
-                          a Pod stays Pending if no separate node is available. If unset, `placement.antiAffinity`
-                          applies.
                       zones:
                         type: string
                         enum:
                         - Required
                         - Preferred
                         - 'Off'
-                        description: Zone spreading of the members of a shard. With `Required`, a Pod
-                          stays Pending if no suitable zone is available. If unset, the value is `Preferred`
-                          when `placement.zoneKey` is set, and otherwise `Off`.
                       masters:
                         type: string
                         enum:
                         - Preferred
                         - 'Off'
-                        description: '`Preferred` balances masters across zones and then across nodes.
-                          The operator performs one switchover at a time while the cluster is otherwise
-                          stable. `Off` disables balancing. Defaults to `Preferred`.'
-                    description: Spreading of members and masters across nodes and zones.
-                description: Anti-affinity and zone spreading of the Pods.
               update:
                 type: object
                 properties:
                   surge:
                     type: boolean
-                    description: Adds a member to a shard before a rolling update removes one, if there
-                      is room. Defaults to `true` with one replica and no `storage`, except with `expose`
-                      in the `Cluster` topology.
                   maxConcurrentShards:
                     type: integer
                     format: int32
                     minimum: 1
                     maximum: 100
-                    description: Maximum number of shards that a rolling update processes in parallel,
-                      after the first updated Pod is healthy. Each replaced Pod can cost its master a
-                      full sync. Defaults to `4`.
                   shardsAtOnce:
                     type: integer
                     format: int32
                     minimum: 1
                     maximum: 100
-                    description: 'Deprecated: use `maxConcurrentShards`.'
                   maxConcurrentMigrations:
                     type: integer
                     format: int32
                     minimum: 1
                     maximum: 100
-                    description: Maximum number of slot migrations that run in parallel during resharding.
-                      A shard sends slots to one other shard at a time. Each migration uses CPU and memory
-                      on both masters. Defaults to `2`.
                   movesAtOnce:
                     type: integer
                     format: int32
                     minimum: 1
                     maximum: 100
-                    description: 'Deprecated: use `maxConcurrentMigrations`.'
                 x-kubernetes-validations:
                 - rule: '!has(self.maxConcurrentShards) || !has(self.shardsAtOnce)'
                   message: shardsAtOnce is the deprecated name of maxConcurrentShards, so set only maxConcurrentShards
                 - rule: '!has(self.maxConcurrentMigrations) || !has(self.movesAtOnce)'
                   message: movesAtOnce is the deprecated name of maxConcurrentMigrations, so set only
                     maxConcurrentMigrations
-                description: Settings for rolling updates and resharding.
               maintenanceWindow:
                 type: object
                 properties:
@@ -1076,24 +829,18 @@ spec:
                     type: string
                     minLength: 1
                     maxLength: 200
-                    description: Start of each window, in five-field cron format. For example, `0 2 *
-                      * SUN` is 02:00 on Sundays.
                   duration:
                     anyOf:
                     - type: integer
                     - type: string
                     pattern: ^([0-9]{1,6}[dhms]){1,4}$|^[0-9]{1,9}$
                     x-kubernetes-int-or-string: true
-                    description: Length of each window, from `1m` to `31d`. Defaults to `1h`.
                   timeZone:
                     type: string
                     minLength: 1
                     maxLength: 100
-                    description: IANA time zone of `schedule`, such as `Europe/Berlin`. Defaults to `UTC`.
                 required:
                 - schedule
-                description: Recurring period in which planned rolling updates and rebalancing start.
-                  Repairs never wait. If unset, planned work starts immediately.
               podTemplate:
                 type: object
                 properties:
@@ -1109,7 +856,6 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: Must differ from the operator's values.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^(server|backup)$'')'
                             message: the name is reserved for the main container, so choose another name
@@ -1118,20 +864,16 @@ spec:
                         ports:
                           type: array
                           maxItems: 20
-                          description: Ports of the container.
                           items:
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
                             properties:
                               containerPort:
                                 type: integer
-                                description: Port number.
                                 x-kubernetes-validations:
                                 - rule: '!(self in [6379, 6380, 9121, 16379, 26379])'
                                   message: Redoubt listens on ports 6379, 6380, 9121, 16379, 26379, so
                                     choose another port
-                    description: Containers to run as native sidecars, which start before and stop after
-                      the main container.
                   initContainers:
                     type: array
                     maxItems: 10
@@ -1144,7 +886,6 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: Must differ from the operator's values.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^(server|backup)$'')'
                             message: the name is reserved for the main container, so choose another name
@@ -1153,19 +894,16 @@ spec:
                         ports:
                           type: array
                           maxItems: 20
-                          description: Ports of the container.
                           items:
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
                             properties:
                               containerPort:
                                 type: integer
-                                description: Port number.
                                 x-kubernetes-validations:
                                 - rule: '!(self in [6379, 6380, 9121, 16379, 26379])'
                                   message: Redoubt listens on ports 6379, 6380, 9121, 16379, 26379, so
                                     choose another port
-                    description: Init containers, which run in order before the sidecars.
                   volumes:
                     type: array
                     maxItems: 30
@@ -1178,14 +916,12 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: Must differ from the operator's values.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^(data|config|auth|tmp|key|backups|store(-token)?|source(-ca|-tls)?|redoubt-.*)$'')'
                             message: the name is reserved for a volume of the operator, so choose another
                               name
                             messageExpression: self + ' is reserved for a volume of the operator, so choose
                               another name'
-                    description: Additional Pod volumes.
                   volumeMounts:
                     type: array
                     maxItems: 30
@@ -1198,14 +934,12 @@ spec:
                         mountPath:
                           type: string
                           maxLength: 253
-                          description: Must differ from the operator's values.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^/*((etc|run|tmp)?/*|(data|backups)(/.*)?|(etc|run)/+redoubt.*)$'')'
                             message: the mountPath would hide files that Redoubt needs, so choose another
                               path
                             messageExpression: self + ' would hide files that Redoubt needs, so choose
                               another path'
-                    description: Additional volume mounts of the main container.
                   env:
                     type: array
                     maxItems: 100
@@ -1218,27 +952,22 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: Must differ from the operator's values.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^POD_IP$'')'
                             message: the name is set by the operator, so remove the variable
                             messageExpression: self + ' is set by the operator, so remove the variable'
-                    description: Additional environment variables of the main container.
                   securityContext:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
-                    description: Fields that override the Pod's default security context.
                   containerSecurityContext:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
-                    description: Fields that override the main container's default security context.
                   labels:
                     type: object
                     maxProperties: 100
                     additionalProperties:
                       type: string
                       maxLength: 1000
-                    description: Additional Pod labels. The prefix `redoubt.dev/` is reserved.
                     x-kubernetes-validations:
                     - rule: self.all(name, !name.startsWith('redoubt.dev/'))
                       message: the prefix redoubt.dev/ is reserved
@@ -1248,7 +977,6 @@ spec:
                     additionalProperties:
                       type: string
                       maxLength: 1000
-                    description: Additional Pod annotations. The prefix `redoubt.dev/` is reserved.
                     x-kubernetes-validations:
                     - rule: self.all(name, !name.startsWith('redoubt.dev/'))
                       message: the prefix redoubt.dev/ is reserved
@@ -1258,76 +986,58 @@ spec:
                     additionalProperties:
                       type: string
                       maxLength: 1000
-                    description: Node labels that a node must have to run the Pods.
                   tolerations:
                     type: array
                     maxItems: 50
                     items:
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
-                    description: Tolerations of the Pods.
                   affinity:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
-                    description: Affinity rules of the Pods. A `podAntiAffinity` replaces the anti-affinity
-                      that `placement` generates.
                   topologySpreadConstraints:
                     type: array
                     maxItems: 20
                     items:
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
-                    description: Topology spread constraints to add to the constraints that `placement`
-                      generates.
                   imagePullSecrets:
                     type: array
                     maxItems: 20
                     items:
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
-                    description: References to Secrets for pulling images.
                   imagePullPolicy:
                     type: string
                     enum:
                     - Always
                     - IfNotPresent
                     - Never
-                    description: Image pull policy of the main container.
                   priorityClassName:
                     type: string
                     pattern: ^([a-z0-9][-.a-z0-9]*)?$
                     maxLength: 253
-                    description: Name of the Pods' PriorityClass.
                   serviceAccountName:
                     type: string
                     pattern: ^([a-z0-9][-.a-z0-9]*)?$
                     maxLength: 253
-                    description: Name of the Pods' ServiceAccount. The ServiceAccount token is not mounted.
                   schedulerName:
                     type: string
                     maxLength: 253
-                    description: Name of the scheduler for the Pods.
                   runtimeClassName:
                     type: string
                     pattern: ^([a-z0-9][-.a-z0-9]*)?$
                     maxLength: 253
-                    description: Name of the Pods' RuntimeClass.
                   user:
                     type: string
                     enum:
                     - Image
                     - Platform
-                    description: Source of the user and group IDs. `Image` runs as UID and GID 10001.
-                      `Platform` leaves the IDs to an admission controller, such as OpenShift's restricted-v2
-                      SCC. Defaults to `Image`.
                   terminationGracePeriodSeconds:
                     type: integer
                     format: int32
                     minimum: 5
                     maximum: 3600
-                    description: Seconds allowed after SIGTERM, in which a member switches over and saves
-                      its final snapshot. Defaults to `30` or more for members, by their size, and `10`
-                      for job Pods.
                   resources:
                     type: object
                     properties:
@@ -1343,41 +1053,30 @@ spec:
                             maxItems: 0
                             minProperties: 1
                             maxProperties: 0
-                            description: See `resources`.
                           memory:
                             x-kubernetes-int-or-string: true
-                            description: See `resources`.
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                               message: must be a number. Write 1Gi or 1G instead of 1GB
                           ephemeral-storage:
                             x-kubernetes-int-or-string: true
-                            description: See `resources`.
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                               message: must be a number. Write 1Gi or 1G instead of 1GB
                           memroy:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name.
                           memeory:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name.
                           memoy:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name.
                           mem:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name.
                           Memory:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name.
                           cpus:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name.
                           CPU:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name.
-                        description: See `resources`.
                       limits:
                         type: object
                         maxProperties: 10
@@ -1390,45 +1089,30 @@ spec:
                             maxItems: 0
                             minProperties: 1
                             maxProperties: 0
-                            description: See `resources`.
                           memory:
                             x-kubernetes-int-or-string: true
-                            description: See `resources`.
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                               message: must be a number. Write 1Gi or 1G instead of 1GB
                           ephemeral-storage:
                             x-kubernetes-int-or-string: true
-                            description: See `resources`.
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                               message: must be a number. Write 1Gi or 1G instead of 1GB
                           memroy:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name.
                           memeory:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name.
                           memoy:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name.
                           mem:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name.
                           Memory:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name.
                           cpus:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name.
                           CPU:
                             x-kubernetes-int-or-string: true
-                            description: Misspelled name.
-                        description: See `resources`.
-                    description: Requests and limits that override `spec.resources` or the defaults of
-                      a job Pod.
-                description: Settings that the operator merges into every member's Pod. Changes cause
-                  a rolling update.
               jobPodTemplate:
                 type: object
                 properties:
@@ -1444,7 +1128,6 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: See `podTemplate`.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^(server|backup)$'')'
                             message: the name is reserved for the main container, so choose another name
@@ -1453,19 +1136,16 @@ spec:
                         ports:
                           type: array
                           maxItems: 20
-                          description: See `podTemplate`.
                           items:
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
                             properties:
                               containerPort:
                                 type: integer
-                                description: Port number.
                                 x-kubernetes-validations:
                                 - rule: '!(self in [6379, 6380, 9121, 16379, 26379])'
                                   message: Redoubt listens on ports 6379, 6380, 9121, 16379, 26379, so
                                     choose another port
-                    description: See `podTemplate`.
                   initContainers:
                     type: array
                     maxItems: 10
@@ -1478,7 +1158,6 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: See `podTemplate`.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^(server|backup)$'')'
                             message: the name is reserved for the main container, so choose another name
@@ -1487,19 +1166,16 @@ spec:
                         ports:
                           type: array
                           maxItems: 20
-                          description: See `podTemplate`.
                           items:
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
                             properties:
                               containerPort:
                                 type: integer
-                                description: Port number.
                                 x-kubernetes-validations:
                                 - rule: '!(self in [6379, 6380, 9121, 16379, 26379])'
                                   message: Redoubt listens on ports 6379, 6380, 9121, 16379, 26379, so
                                     choose another port
-                    description: See `podTemplate`.
                   volumes:
                     type: array
                     maxItems: 30
@@ -1512,14 +1188,12 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: See `podTemplate`.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^(data|config|auth|tmp|key|backups|store(-token)?|source(-ca|-tls)?|redoubt-.*)$'')'
                             message: the name is reserved for a volume of the operator, so choose another
                               name
                             messageExpression: self + ' is reserved for a volume of the operator, so choose
                               another name'
-                    description: See `podTemplate`.
                   volumeMounts:
                     type: array
                     maxItems: 30
@@ -1532,14 +1206,12 @@ spec:
                         mountPath:
                           type: string
                           maxLength: 253
-                          description: See `podTemplate`.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^/*((etc|run|tmp)?/*|(data|backups)(/.*)?|(etc|run)/+redoubt.*)$'')'
                             message: the mountPath would hide files that Redoubt needs, so choose another
                               path
                             messageExpression: self + ' would hide files that Redoubt needs, so choose
                               another path'
-                    description: See `podTemplate`.
                   env:
                     type: array
                     maxItems: 100
@@ -1552,27 +1224,22 @@ spec:
                         name:
                           type: string
                           maxLength: 253
-                          description: See `podTemplate`.
                           x-kubernetes-validations:
                           - rule: '!self.matches(''^POD_IP$'')'
                             message: the name is set by the operator, so remove the variable
                             messageExpression: self + ' is set by the operator, so remove the variable'
-                    description: See `podTemplate`.
                   securityContext:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
-                    description: See `podTemplate`.
                   containerSecurityContext:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
-                    description: See `podTemplate`.
                   labels:
                     type: object
                     maxProperties: 100
                     additionalProperties:
                       type: string
                       maxLength: 1000
-                    description: See `podTemplate`.
                     x-kubernetes-validations:
                     - rule: self.all(key, !key.startsWith('redoubt.dev/') && !(key in ['app.kubernetes.io/name',
                         'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by']))
@@ -1584,7 +1251,6 @@ spec:
                     additionalProperties:
                       type: string
                       maxLength: 1000
-                    description: See `podTemplate`.
                     x-kubernetes-validations:
                     - rule: self.all(key, !key.startsWith('redoubt.dev/') && !(key in ['app.kubernetes.io/name',
                         'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by']))
@@ -1596,70 +1262,58 @@ spec:
                     additionalProperties:
                       type: string
                       maxLength: 1000
-                    description: See `podTemplate`.
                   tolerations:
                     type: array
                     maxItems: 50
                     items:
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
-                    description: See `podTemplate`.
                   affinity:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
-                    description: See `podTemplate`.
                   topologySpreadConstraints:
                     type: array
                     maxItems: 20
                     items:
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
-                    description: See `podTemplate`.
                   imagePullSecrets:
                     type: array
                     maxItems: 20
                     items:
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
-                    description: See `podTemplate`.
                   imagePullPolicy:
                     type: string
                     enum:
                     - Always
                     - IfNotPresent
                     - Never
-                    description: See `podTemplate`.
                   priorityClassName:
                     type: string
                     pattern: ^([a-z0-9][-.a-z0-9]*)?$
                     maxLength: 253
-                    description: See `podTemplate`.
                   serviceAccountName:
                     type: string
                     pattern: ^([a-z0-9][-.a-z0-9]*)?$
                     maxLength: 253
-                    description: See `podTemplate`.
                   schedulerName:
                     type: string
                     maxLength: 253
-                    description: See `podTemplate`.
                   runtimeClassName:
                     type: string
                     pattern: ^([a-z0-9][-.a-z0-9]*)?$
                     maxLength: 253
-                    description: See `podTemplate`.
                   user:
                     type: string
                     enum:
                     - Image
                     - Platform
-                    description: See `podTemplate`.
                   terminationGracePeriodSeconds:
                     type: integer
                     format: int32
                     minimum: 5
                     maximum: 3600
-                    description: See `podTemplate`.
                   resources:
                     type: object
                     properties:
@@ -1675,20 +1329,16 @@ spec:
                             maxItems: 0
                             minProperties: 1
                             maxProperties: 0
-                            description: See `podTemplate`.
                           memory:
                             x-kubernetes-int-or-string: true
-                            description: See `podTemplate`.
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                               message: must be a number. Write 1Gi or 1G instead of 1GB
                           ephemeral-storage:
                             x-kubernetes-int-or-string: true
-                            description: See `podTemplate`.
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                               message: must be a number. Write 1Gi or 1G instead of 1GB
-                        description: See `podTemplate`.
                       limits:
                         type: object
                         maxProperties: 10
@@ -1701,24 +1351,16 @@ spec:
                             maxItems: 0
                             minProperties: 1
                             maxProperties: 0
-                            description: See `podTemplate`.
                           memory:
                             x-kubernetes-int-or-string: true
-                            description: See `podTemplate`.
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                               message: must be a number. Write 1Gi or 1G instead of 1GB
                           ephemeral-storage:
                             x-kubernetes-int-or-string: true
-                            description: See `podTemplate`.
                             x-kubernetes-validations:
                             - rule: type(self) != string || isQuantity(self) && self.matches('^[0-9.]')
                               message: must be a number. Write 1Gi or 1G instead of 1GB
-                        description: See `podTemplate`.
-                    description: See `podTemplate`.
-                description: Settings for backup, archive, restore and migration Pods. These Pods inherit
-                  the metadata, node selector, tolerations, priority class, ServiceAccount and security
-                  contexts of `podTemplate`.
               objectMetadata:
                 type: object
                 properties:
@@ -1731,7 +1373,6 @@ spec:
                         additionalProperties:
                           type: string
                           maxLength: 63
-                        description: Additional labels.
                         x-kubernetes-validations:
                         - rule: self.all(key, !key.startsWith('redoubt.dev/') && !(key in ['app.kubernetes.io/name',
                             'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by']))
@@ -1743,13 +1384,11 @@ spec:
                         additionalProperties:
                           type: string
                           maxLength: 1000
-                        description: Additional annotations.
                         x-kubernetes-validations:
                         - rule: self.all(key, !key.startsWith('redoubt.dev/') && !(key in ['app.kubernetes.io/name',
                             'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by']))
                           message: the prefix redoubt.dev/ and the keys app.kubernetes.io/name, instance
                             and managed-by are reserved
-                    description: Metadata of every Service. `expose.annotations` takes precedence.
                   persistentVolumeClaims:
                     type: object
                     properties:
@@ -1759,7 +1398,6 @@ spec:
                         additionalProperties:
                           type: string
                           maxLength: 63
-                        description: Additional labels.
                         x-kubernetes-validations:
                         - rule: self.all(key, !key.startsWith('redoubt.dev/') && !(key in ['app.kubernetes.io/name',
                             'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by']))
@@ -1771,13 +1409,11 @@ spec:
                         additionalProperties:
                           type: string
                           maxLength: 1000
-                        description: Additional annotations.
                         x-kubernetes-validations:
                         - rule: self.all(key, !key.startsWith('redoubt.dev/') && !(key in ['app.kubernetes.io/name',
                             'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by']))
                           message: the prefix redoubt.dev/ and the keys app.kubernetes.io/name, instance
                             and managed-by are reserved
-                    description: Metadata of every PersistentVolumeClaim.
                   secrets:
                     type: object
                     properties:
@@ -1787,7 +1423,6 @@ spec:
                         additionalProperties:
                           type: string
                           maxLength: 63
-                        description: Additional labels.
                         x-kubernetes-validations:
                         - rule: self.all(key, !key.startsWith('redoubt.dev/') && !(key in ['app.kubernetes.io/name',
                             'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by']))
@@ -1799,30 +1434,22 @@ spec:
                         additionalProperties:
                           type: string
                           maxLength: 1000
-                        description: Additional annotations.
                         x-kubernetes-validations:
                         - rule: self.all(key, !key.startsWith('redoubt.dev/') && !(key in ['app.kubernetes.io/name',
                             'app.kubernetes.io/instance', 'app.kubernetes.io/managed-by']))
                           message: the prefix redoubt.dev/ and the keys app.kubernetes.io/name, instance
                             and managed-by are reserved
-                    description: Metadata of every generated Secret. Secrets that you provide are not
-                      changed.
-                description: Labels and annotations for Services, PersistentVolumeClaims and Secrets.
               network:
                 type: object
                 properties:
                   stableAddresses:
                     type: boolean
-                    description: Gives each member a Service, whose address cluster clients receive instead
-                      of the Pod IP. Clients must be able to reach cluster IPs. Defaults to `false`.
                   ipFamilyPolicy:
                     type: string
                     enum:
                     - SingleStack
                     - PreferDualStack
                     - RequireDualStack
-                    description: IP family policy of every Service. Enabling dual-stack causes a rolling
-                      update.
                   ipFamilies:
                     type: array
                     maxItems: 2
@@ -1832,19 +1459,13 @@ spec:
                       enum:
                       - IPv4
                       - IPv6
-                    description: IP families of every Service, in order. Setting this field causes a rolling
-                      update. Kubernetes cannot change the first family of an existing Service.
                   appProtocol:
                     type: string
                     minLength: 1
                     maxLength: 253
-                    description: '`appProtocol` of the client and Sentinel ports of every Service, such
-                      as `tcp`.'
                   clusterDomain:
                     type: string
                     maxLength: 128
-                    description: DNS domain of the Kubernetes cluster, for the names in certificates.
-                      If unset, the operator detects the domain from its own DNS search list.
                     x-kubernetes-validations:
                     - rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
                       message: expected a domain such as cluster.local
@@ -1853,13 +1474,8 @@ spec:
                     format: int32
                     minimum: 1
                     maximum: 15
-                    description: '`minSyncPeriod` of kube-proxy, for which planned work waits. If unset,
-                      10 on GKE and 1 elsewhere.'
                   zoneLocalReads:
                     type: boolean
-                    description: Makes the Service `<cluster>-replicas` prefer the client's zone. Needs
-                      Kubernetes 1.31. Defaults to `false`.
-                description: IP families, `appProtocol` and the cluster domain.
               monitor:
                 type: object
                 properties:
@@ -1868,9 +1484,6 @@ spec:
                     format: int32
                     minimum: 1
                     maximum: 300
-                    description: Interval in seconds at which the operator scrapes each member. Defaults
-                      to `5`.
-                description: Settings for the operator's own scraping of member metrics.
               bootstrap:
                 type: object
                 properties:
@@ -1881,20 +1494,14 @@ spec:
                         type: string
                         pattern: ^[a-zA-Z0-9][-._a-zA-Z0-9]*$
                         maxLength: 200
-                        description: Name of the backup in the store. Optional if `time` is set.
                       time:
                         type: string
                         minLength: 1
                         maxLength: 64
-                        description: Target time for point-in-time recovery from an archive, such as `2026-01-31T14:05:00Z`,
-                          or `latest` for the newest recoverable time. A time without a zone is UTC.
                       source:
                         type: string
                         minLength: 1
                         maxLength: 200
-                        description: 'Source identity of the archive: `NAMESPACE/NAME` of a RedoubtCluster,
-                          or the `--source` of `redoubt-backup archive`. Required with `time` if several
-                          sources share the prefix.'
                       store:
                         type: object
                         properties:
@@ -1905,12 +1512,10 @@ spec:
                                 type: string
                                 minLength: 1
                                 maxLength: 255
-                                description: Name of the bucket.
                               credentialsSecretName:
                                 type: string
                                 pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
-                                description: See `archive.store`.
                               role:
                                 type: object
                                 properties:
@@ -1918,21 +1523,17 @@ spec:
                                     type: string
                                     minLength: 1
                                     maxLength: 500
-                                    description: See `archive.store`.
                                   serviceAccountName:
                                     type: string
                                     pattern: ^[a-z0-9][-.a-z0-9]*$
                                     maxLength: 253
-                                    description: See `archive.store`.
                                   tokenEndpoint:
                                     type: string
                                     minLength: 1
                                     maxLength: 500
-                                    description: See `archive.store`.
                                 required:
                                 - arn
                                 - serviceAccountName
-                                description: See `archive.store`.
                               workloadIdentity:
                                 type: object
                                 properties:
@@ -1940,45 +1541,36 @@ spec:
                                     type: string
                                     pattern: ^[a-z0-9][-.a-z0-9]*$
                                     maxLength: 253
-                                    description: See `archive.store`.
                                 required:
                                 - serviceAccountName
-                                description: See `archive.store`.
                               prefix:
                                 type: string
                                 minLength: 1
                                 maxLength: 500
-                                description: See `archive.store`.
                               endpoint:
                                 type: string
                                 minLength: 1
                                 maxLength: 500
-                                description: See `archive.store`.
                               region:
                                 type: string
                                 minLength: 1
                                 maxLength: 100
-                                description: See `archive.store`.
                               virtualHosted:
                                 type: boolean
-                                description: See `archive.store`.
                               caSecretName:
                                 type: string
                                 pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
-                                description: See `archive.store`.
                               authoritiesSecretName:
                                 type: string
                                 pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
-                                description: 'Deprecated: use `caSecretName`.'
                             required:
                             - bucket
                             x-kubernetes-validations:
                             - rule: '!has(self.caSecretName) || !has(self.authoritiesSecretName)'
                               message: authoritiesSecretName is the deprecated name of caSecretName, so
                                 set only caSecretName
-                            description: See `archive.store`.
                           gcs:
                             type: object
                             properties:
@@ -1986,12 +1578,10 @@ spec:
                                 type: string
                                 minLength: 1
                                 maxLength: 255
-                                description: Name of the bucket.
                               credentialsSecretName:
                                 type: string
                                 pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
-                                description: See `archive.store`.
                               workloadIdentity:
                                 type: object
                                 properties:
@@ -1999,37 +1589,30 @@ spec:
                                     type: string
                                     pattern: ^[a-z0-9][-.a-z0-9]*$
                                     maxLength: 253
-                                    description: See `archive.store`.
                                 required:
                                 - serviceAccountName
-                                description: See `archive.store`.
                               prefix:
                                 type: string
                                 minLength: 1
                                 maxLength: 500
-                                description: See `archive.store`.
                               endpoint:
                                 type: string
                                 minLength: 1
                                 maxLength: 500
-                                description: See `archive.store`.
                               caSecretName:
                                 type: string
                                 pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
-                                description: See `archive.store`.
                               authoritiesSecretName:
                                 type: string
                                 pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
-                                description: 'Deprecated: use `caSecretName`.'
                             required:
                             - bucket
                             x-kubernetes-validations:
                             - rule: '!has(self.caSecretName) || !has(self.authoritiesSecretName)'
                               message: authoritiesSecretName is the deprecated name of caSecretName, so
                                 set only caSecretName
-                            description: See `archive.store`.
                           azure:
                             type: object
                             properties:
@@ -2037,12 +1620,10 @@ spec:
                                 type: string
                                 minLength: 1
                                 maxLength: 255
-                                description: See `archive.store`.
                               credentialsSecretName:
                                 type: string
                                 pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
-                                description: See `archive.store`.
                               workloadIdentity:
                                 type: object
                                 properties:
@@ -2050,49 +1631,39 @@ spec:
                                     type: string
                                     pattern: ^[a-z0-9][-.a-z0-9]*$
                                     maxLength: 253
-                                    description: See `archive.store`.
                                   storageAccount:
                                     type: string
                                     minLength: 1
                                     maxLength: 63
-                                    description: See `archive.store`.
                                 required:
                                 - serviceAccountName
                                 - storageAccount
-                                description: See `archive.store`.
                               prefix:
                                 type: string
                                 minLength: 1
                                 maxLength: 500
-                                description: See `archive.store`.
                               endpoint:
                                 type: string
                                 minLength: 1
                                 maxLength: 500
-                                description: See `archive.store`.
                               caSecretName:
                                 type: string
                                 pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
-                                description: See `archive.store`.
                               authoritiesSecretName:
                                 type: string
                                 pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
-                                description: 'Deprecated: use `caSecretName`.'
                             required:
                             - container
                             x-kubernetes-validations:
                             - rule: '!has(self.caSecretName) || !has(self.authoritiesSecretName)'
                               message: authoritiesSecretName is the deprecated name of caSecretName, so
                                 set only caSecretName
-                            description: See `archive.store`.
                           claimName:
                             type: string
                             pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
-                            description: See `archive.store`.
-                        description: Object store or volume to restore from.
                         x-kubernetes-validations:
                         - rule: '[has(self.s3), has(self.gcs), has(self.azure), has(self.claimName)].filter(one,
                             one).size() == 1'
@@ -2110,12 +1681,8 @@ spec:
                         type: string
                         pattern: ^[a-z0-9][-.a-z0-9]*$
                         maxLength: 253
-                        description: Name of a Secret whose `key` entry holds the private key that decrypts
-                          the backup.
                     required:
                     - store
-                    description: Restores a backup or a point in time. The shard count can differ from
-                      that of the backup. The cluster becomes Ready when the restore is complete.
                     x-kubernetes-validations:
                     - rule: has(self.name) || has(self.time)
                       message: 'bootstrap.backup: expected a name, a time or both'
@@ -2128,23 +1695,18 @@ spec:
                         items:
                           type: string
                           maxLength: 300
-                        description: '`HOST:PORT` addresses of a standalone server, of cluster nodes,
-                          or of Sentinels.'
                       masterName:
                         type: string
                         minLength: 1
                         maxLength: 200
-                        description: Master name to look up if `addresses` lists Sentinels.
                       username:
                         type: string
                         minLength: 1
                         maxLength: 200
-                        description: ACL user to authenticate as. If unset, the user is `default`.
                       passwordSecretName:
                         type: string
                         pattern: ^[a-z0-9][-.a-z0-9]*$
                         maxLength: 253
-                        description: Name of a Secret whose `password` entry holds the source's password.
                       databases:
                         type: array
                         maxItems: 100
@@ -2152,9 +1714,6 @@ spec:
                           type: integer
                           format: int32
                           minimum: 0
-                        description: Numbers of the databases to migrate. If unset, all databases are
-                          migrated. The Cluster topology needs `cluster-databases` for databases other
-                          than 0.
                       tls:
                         type: object
                         properties:
@@ -2162,32 +1721,20 @@ spec:
                             type: string
                             pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
-                            description: Name of a Secret whose `ca.crt` entry verifies the source's certificate.
-                              If unset, the system CA bundle is used.
                           authoritiesSecretName:
                             type: string
                             pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
-                            description: 'Deprecated: use `caSecretName`.'
                           certificateSecretName:
                             type: string
                             pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
-                            description: Name of a `kubernetes.io/tls` Secret with the client certificate,
-                              if the source requires mTLS.
                         x-kubernetes-validations:
                         - rule: '!has(self.caSecretName) || !has(self.authoritiesSecretName)'
                           message: authoritiesSecretName is the deprecated name of caSecretName, so set
                             only caSecretName
-                        description: Enables TLS for connections to the source. Set `{}` to use the system
-                          CA bundle.
                     required:
                     - addresses
-                    description: Migrates from a running Redis, Valkey or Redoubt. The operator copies
-                      the data and replicates new writes until you run `kubectl redoubt cutover`. The
-                      cluster becomes Ready after the cutover.
-                description: Initial data of a new cluster, from a backup or a running server. If unset,
-                  the cluster starts empty. This field is immutable.
                 x-kubernetes-validations:
                 - rule: '!has(self.backup) || !has(self.replicaOf)'
                   message: 'bootstrap: expected one of backup and replicaOf'
@@ -2204,14 +1751,10 @@ spec:
                             type: string
                             minLength: 1
                             maxLength: 255
-                            description: Name of the bucket.
                           credentialsSecretName:
                             type: string
                             pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
-                            description: Name of a Secret with `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`
-                              and, optionally, `AWS_SESSION_TOKEN`. Only backup, archive and restore Pods
-                              receive the credentials. Set one of this field, `role` and `workloadIdentity`.
                           role:
                             type: object
                             properties:
@@ -2219,23 +1762,17 @@ spec:
                                 type: string
                                 minLength: 1
                                 maxLength: 500
-                                description: ARN of the IAM role, such as `arn:aws:iam::123456789012:role/backups`.
                               serviceAccountName:
                                 type: string
                                 pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
-                                description: Name of the ServiceAccount whose token may assume the role.
                               tokenEndpoint:
                                 type: string
                                 minLength: 1
                                 maxLength: 500
-                                description: URL of the STS endpoint, as `https://HOST[:PORT]`. If unset,
-                                  AWS STS is used.
                             required:
                             - arn
                             - serviceAccountName
-                            description: IAM role to assume with a ServiceAccount token (web identity),
-                              instead of static credentials.
                           workloadIdentity:
                             type: object
                             properties:
@@ -2243,48 +1780,36 @@ spec:
                                 type: string
                                 pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
-                                description: Name of the ServiceAccount that is bound to the cloud identity.
                             required:
                             - serviceAccountName
-                            description: Authenticates with EKS Pod Identity or IRSA instead of a Secret.
                           prefix:
                             type: string
                             minLength: 1
                             maxLength: 500
-                            description: Key prefix (directory) for all objects.
                           endpoint:
                             type: string
                             minLength: 1
                             maxLength: 500
-                            description: URL of a custom endpoint, as `http(s)://HOST[:PORT]`. If unset,
-                              Amazon S3 is used.
                           region:
                             type: string
                             minLength: 1
                             maxLength: 100
-                            description: Region of the bucket. Defaults to `us-east-1`.
                           virtualHosted:
                             type: boolean
-                            description: Uses virtual-hosted-style URLs with `endpoint`, which put the
-                              bucket name in the hostname. Defaults to `false`.
                           caSecretName:
                             type: string
                             pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
-                            description: Secret whose `ca.crt` verifies the endpoint. Defaults to the
-                              system CAs.
                           authoritiesSecretName:
                             type: string
                             pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
-                            description: 'Deprecated: use `caSecretName`.'
                         required:
                         - bucket
                         x-kubernetes-validations:
                         - rule: '!has(self.caSecretName) || !has(self.authoritiesSecretName)'
                           message: authoritiesSecretName is the deprecated name of caSecretName, so set
                             only caSecretName
-                        description: Amazon S3 or S3-compatible bucket.
                       gcs:
                         type: object
                         properties:
@@ -2292,14 +1817,10 @@ spec:
                             type: string
                             minLength: 1
                             maxLength: 255
-                            description: Name of the bucket.
                           credentialsSecretName:
                             type: string
                             pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
-                            description: Name of a Secret whose `GOOGLE_SERVICE_ACCOUNT_KEY` entry holds
-                              a service account key in JSON format. Only backup, archive and restore Pods
-                              receive the credentials.
                           workloadIdentity:
                             type: object
                             properties:
@@ -2307,40 +1828,30 @@ spec:
                                 type: string
                                 pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
-                                description: Name of the ServiceAccount that is bound to the cloud identity.
                             required:
                             - serviceAccountName
-                            description: Authenticates with Workload Identity Federation for GKE instead
-                              of a Secret.
                           prefix:
                             type: string
                             minLength: 1
                             maxLength: 500
-                            description: Key prefix (directory) for all objects.
                           endpoint:
                             type: string
                             minLength: 1
                             maxLength: 500
-                            description: URL of a custom endpoint, as `http(s)://HOST[:PORT]`. If unset,
-                              Google Cloud Storage is used.
                           caSecretName:
                             type: string
                             pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
-                            description: Secret whose `ca.crt` verifies the endpoint. Defaults to the
-                              system CAs.
                           authoritiesSecretName:
                             type: string
                             pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
-                            description: 'Deprecated: use `caSecretName`.'
                         required:
                         - bucket
                         x-kubernetes-validations:
                         - rule: '!has(self.caSecretName) || !has(self.authoritiesSecretName)'
                           message: authoritiesSecretName is the deprecated name of caSecretName, so set
                             only caSecretName
-                        description: Google Cloud Storage bucket.
                       azure:
                         type: object
                         properties:
@@ -2348,14 +1859,10 @@ spec:
                             type: string
                             minLength: 1
                             maxLength: 255
-                            description: Name of the container.
                           credentialsSecretName:
                             type: string
                             pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
-                            description: Name of a Secret with `AZURE_STORAGE_ACCOUNT_NAME`, and either
-                              `AZURE_STORAGE_ACCOUNT_KEY` or `AZURE_STORAGE_SAS_TOKEN`. Only backup, archive
-                              and restore Pods receive the credentials.
                           workloadIdentity:
                             type: object
                             properties:
@@ -2363,53 +1870,39 @@ spec:
                                 type: string
                                 pattern: ^[a-z0-9][-.a-z0-9]*$
                                 maxLength: 253
-                                description: Name of the ServiceAccount that is bound to the cloud identity.
                               storageAccount:
                                 type: string
                                 minLength: 1
                                 maxLength: 63
-                                description: Name of the storage account.
                             required:
                             - serviceAccountName
                             - storageAccount
-                            description: Authenticates with Microsoft Entra Workload ID instead of a Secret.
                           prefix:
                             type: string
                             minLength: 1
                             maxLength: 500
-                            description: Key prefix (directory) for all objects.
                           endpoint:
                             type: string
                             minLength: 1
                             maxLength: 500
-                            description: URL of a custom endpoint, as `http(s)://HOST[:PORT]`. If unset,
-                              `<account>.blob.core.windows.net` is used.
                           caSecretName:
                             type: string
                             pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
-                            description: Secret whose `ca.crt` verifies the endpoint. Defaults to the
-                              system CAs.
                           authoritiesSecretName:
                             type: string
                             pattern: ^[a-z0-9][-.a-z0-9]*$
                             maxLength: 253
-                            description: 'Deprecated: use `caSecretName`.'
                         required:
                         - container
                         x-kubernetes-validations:
                         - rule: '!has(self.caSecretName) || !has(self.authoritiesSecretName)'
                           message: authoritiesSecretName is the deprecated name of caSecretName, so set
                             only caSecretName
-                        description: Azure Blob Storage container.
                       claimName:
                         type: string
                         pattern: ^[a-z0-9][-.a-z0-9]*$
                         maxLength: 253
-                        description: Name of a PersistentVolumeClaim to use instead of an object store.
-                          Backup, archive and restore Pods mount the volume.
-                    description: Object store or volume that holds the archive. Several clusters can share
-                      a prefix.
                     x-kubernetes-validations:
                     - rule: '[has(self.s3), has(self.gcs), has(self.azure), has(self.claimName)].filter(one,
                         one).size() == 1'
@@ -2427,60 +1920,43 @@ spec:
                     type: string
                     pattern: ^[a-z0-9][-.a-z0-9]*$
                     maxLength: 253
-                    description: Name of a Secret whose `key` entry holds the output of `redoubt-backup
-                      key`. The public key is sufficient. If unset, the archive is not encrypted.
                   uploadInterval:
                     anyOf:
                     - type: integer
                     - type: string
                     pattern: ^([0-9]{1,6}[dhms]){1,4}$|^[0-9]{1,9}$
                     x-kubernetes-int-or-string: true
-                    description: 'Interval between uploads of new writes. This interval sets the recovery
-                      point objective (RPO): losing the whole cluster loses the writes since the last
-                      upload. Defaults to `5s`.'
                   every:
                     anyOf:
                     - type: integer
                     - type: string
                     pattern: ^([0-9]{1,6}[dhms]){1,4}$|^[0-9]{1,9}$
                     x-kubernetes-int-or-string: true
-                    description: 'Deprecated: use `uploadInterval`.'
                   baseBackupInterval:
                     anyOf:
                     - type: integer
                     - type: string
                     pattern: ^([0-9]{1,6}[dhms]){1,4}$|^[0-9]{1,9}$
                     x-kubernetes-int-or-string: true
-                    description: Interval between base backups. Must be longer than `uploadInterval`.
-                      A restore replays all writes since the preceding base backup. Defaults to `1d`.
                   anew:
                     anyOf:
                     - type: integer
                     - type: string
                     pattern: ^([0-9]{1,6}[dhms]){1,4}$|^[0-9]{1,9}$
                     x-kubernetes-int-or-string: true
-                    description: 'Deprecated: use `baseBackupInterval`.'
                   keep:
                     type: integer
                     format: int32
                     minimum: 1
                     maximum: 1000
-                    description: Retention period as a multiple of `baseBackupInterval`. Ignored if `retention`
-                      is set. Defaults to `7`.
                   retention:
                     anyOf:
                     - type: integer
                     - type: string
                     pattern: ^([0-9]{1,6}[dhms]){1,4}$|^[0-9]{1,9}$
                     x-kubernetes-int-or-string: true
-                    description: 'Retention period: how far back a restore must be possible, such as `30d`.
-                      Older timelines of this cluster are deleted. If unset, the period is `keep` times
-                      `baseBackupInterval`.'
                   pruneUnidentified:
                     type: boolean
-                    description: Also applies the retention period to timelines without a source identity.
-                      Enable this field only if no other cluster has archived to the same prefix. Otherwise
-                      the other cluster's timelines are deleted, too. Defaults to `false`.
                 required:
                 - store
                 x-kubernetes-validations:
@@ -2488,18 +1964,15 @@ spec:
                   message: every is the deprecated name of uploadInterval, so set only uploadInterval
                 - rule: '!has(self.baseBackupInterval) || !has(self.anew)'
                   message: anew is the deprecated name of baseBackupInterval, so set only baseBackupInterval
-                description: Continuous archiving of all writes, for point-in-time recovery (PITR).
               sites:
                 type: object
                 properties:
                   self:
                     type: string
                     maxLength: 63
-                    description: Name of this site. Immutable.
                   primary:
                     type: string
                     maxLength: 63
-                    description: Site that accepts writes. To switch over, change this field at both sites.
                   members:
                     type: array
                     maxItems: 5
@@ -2509,51 +1982,40 @@ spec:
                         name:
                           type: string
                           maxLength: 63
-                          description: Name of the site.
                         addresses:
                           type: array
                           maxItems: 20
                           items:
                             type: string
                             maxLength: 300
-                          description: '`HOST:PORT` addresses, such as `status.externalAddress`.'
                       required:
                       - name
                       - addresses
                     x-kubernetes-list-type: map
                     x-kubernetes-list-map-keys:
                     - name
-                    description: All sites, including this site.
                   passwordSecretName:
                     type: string
                     pattern: ^[a-z0-9][-.a-z0-9]*$
                     maxLength: 253
-                    description: Secret whose `password` is the same at every site.
                   caSecretName:
                     type: string
                     pattern: ^[a-z0-9][-.a-z0-9]*$
                     maxLength: 253
-                    description: Secret whose `ca.crt` verifies the other sites. Defaults to the CA of
-                      `tls`.
                   compression:
                     type: boolean
-                    description: Compresses the stream between sites. Defaults to `false`.
                   redirectClients:
                     type: boolean
-                    description: Makes a standby redirect external cluster clients to the primary site.
-                      Defaults to `false`.
                 required:
                 - self
                 - primary
                 - members
                 - passwordSecretName
-                description: Standby clusters in other regions.
                 x-kubernetes-validations:
                 - rule: '[self.self, self.primary].all(n, self.members.exists(m, m.name == n))'
                   message: self and primary must be names in members
                 - rule: self.self == oldSelf.self
                   message: sites.self cannot change
-            description: Desired state of the cluster.
             x-kubernetes-validations:
             - rule: has(self.bootstrap) == has(oldSelf.bootstrap) && (!has(self.bootstrap) || self.bootstrap
                 == oldSelf.bootstrap)
@@ -2620,417 +2082,290 @@ spec:
               message: durability.mode Synchronous does not allow replica-read-only in config
           status:
             type: object
-            description: Observed state. Only the operator writes the status.
             default:
               observedGeneration: -1
             properties:
               observedGeneration:
                 type: integer
                 format: int64
-                description: Most recent `metadata.generation` that the operator has reconciled, or -1
-                  before the first reconcile.
               phase:
                 type: string
-                description: 'Lifecycle phase: Creating, Running, Updating, FailingOver, Degraded, Hibernating,
-                  Hibernated, Waking, Paused or Invalid.'
               message:
                 type: string
-                description: Human-readable summary of the current state.
               topology:
                 type: string
-                description: 'Topology currently in effect: Cluster or Replicated.'
               currentShards:
                 type: integer
-                description: Current number of shards, including shards that are being removed.
               targetShards:
                 type: integer
-                description: Number of shards after the migrations in `moves` complete.
               moves:
                 type: array
-                description: Slot migrations of the current resharding or rebalance, with one entry for
-                  each pair of shards.
                 items:
                   type: object
                   properties:
                     from:
                       type: integer
-                      description: Source shard.
                     to:
                       type: integer
-                      description: Target shard.
                     slots:
                       type: string
-                      description: Slot ranges to migrate.
                     count:
                       type: integer
-                      description: Number of slots.
                     keys:
                       type: integer
-                      description: Number of keys in the slots when the migration was planned.
                     state:
                       type: string
-                      description: 'State: Waiting, Moving or Moved.'
                     failures:
                       type: integer
-                      description: Number of failed attempts.
                     message:
                       type: string
-                      description: Error of the last failed attempt.
                     retryAt:
                       type: string
-                      description: Time of the next attempt.
               restore:
                 type: object
-                description: Progress of `spec.bootstrap`.
                 properties:
                   phase:
                     type: string
-                    description: Pending, Running, Complete or Failed.
                   attempts:
                     type: integer
-                    description: Number of attempts.
                   reason:
                     type: string
-                    description: Reason for the phase.
                   message:
                     type: string
-                    description: Summary of the state.
                   startedAt:
                     type: string
-                    description: Start of the first attempt.
                   finishedAt:
                     type: string
-                    description: Time of completion or failure.
                   retryAt:
                     type: string
-                    description: Time of the next attempt.
                   hasWritten:
                     type: boolean
-                    description: Whether the migration wrote its marker key.
               archive:
                 type: object
-                description: State of the archive Pod.
                 properties:
                   phase:
                     type: string
-                    description: Pending, Running, Complete or Failed.
                   attempts:
                     type: integer
-                    description: Number of attempts.
                   reason:
                     type: string
-                    description: Reason for the phase.
                   message:
                     type: string
-                    description: Summary of the state.
                   startedAt:
                     type: string
-                    description: Start of the first attempt.
                   finishedAt:
                     type: string
-                    description: Time of completion or failure.
                   retryAt:
                     type: string
-                    description: Time of the next attempt.
                   warning:
                     type: string
-                    description: Problem that does not stop archiving, such as a denied delete request.
               archivedUntil:
                 type: string
-                description: Newest recoverable time in the archive. Updated once a minute.
               recoverable:
                 type: object
-                description: Recovery window of the archive. Updated once a minute.
                 properties:
                   source:
                     type: string
-                    description: Source identity of the archive, for use in `spec.bootstrap.backup.source`.
                   store:
                     type: string
-                    description: Store that holds the archive.
                   ranges:
                     type: array
-                    description: The newest 20 recoverable ranges, oldest first. Both ends are recoverable.
                     items:
                       type: object
                       properties:
                         from:
                           type: string
-                          description: Start time.
                         until:
                           type: string
-                          description: End time.
                   gaps:
                     type: array
-                    description: Unrecoverable periods between the ranges.
                     items:
                       type: object
                       properties:
                         from:
                           type: string
-                          description: Start time.
                         until:
                           type: string
-                          description: End time.
                   unidentifiedUntil:
                     type: string
-                    description: Latest time that timelines without a source identity may cover.
               identity:
                 type: object
-                description: Whether the cluster is an original or a restored copy.
                 x-kubernetes-preserve-unknown-fields: true
                 properties:
                   uid:
                     type: string
-                    description: UID of the described resource.
                   installation:
                     type: string
-                    description: UID of the operator's Lease at the first reconcile.
                   copiedFrom:
                     type: string
-                    description: In a copy, the original's `NAMESPACE/INSTALLATION`, or `unknown`.
               openSlots:
                 type: array
-                description: Slots that a manual `CLUSTER SETSLOT` left in the importing or migrating
-                  state.
                 items:
                   type: object
                   properties:
                     pod:
                       type: string
-                      description: Pod of the master on which the slot is open.
                     slot:
                       type: integer
-                      description: Slot number.
                     since:
                       type: string
-                      description: Time when the operator first observed the open slot.
               lastRebalance:
                 type: object
-                description: Most recent request through the `redoubt.dev/rebalance` annotation.
                 properties:
                   request:
                     type: string
-                    description: Value of the annotation.
                   result:
                     type: string
-                    description: 'Result: Deferred, Accepted, Done or Refused.'
                   message:
                     type: string
-                    description: Human-readable details of the result.
                   at:
                     type: string
-                    description: Time when `result` last changed.
               autoscaling:
                 type: object
-                description: State of the autoscaler.
                 properties:
                   shards:
                     type: integer
-                    description: Shard count in effect.
                   memory:
                     type: string
-                    description: Memory limit in effect for each member.
                   message:
                     type: string
-                    description: Reason for the last scaling step, or the recommendation in mode `Recommend`.
                   warning:
                     type: string
-                    description: Why scaling cannot relieve the current load.
                   changedAt:
                     type: string
-                    description: Time of the last scaling step.
                   calmSince:
                     type: string
-                    description: Start of the current `scaleDownDelay` window.
                   peak:
                     type: object
-                    description: Highest load since `calmSince`.
                     properties:
                       memoryPercent:
                         type: integer
-                        description: Needed percentage of `maxmemory`.
                       shards:
                         type: integer
-                        description: Shards needed for the commands.
                       lookupsPerSecond:
                         type: integer
-                        description: Approximate lookup rate.
                       observedAt:
                         type: string
-                        description: Time of a recent observation.
                   lastStep:
                     type: object
-                    description: Prediction and result of the last step.
                     properties:
                       trigger:
                         type: string
-                        description: '`Memory`, `Commands`, `Evictions`, `HitRatio` or `Surplus`.'
                       fromShards:
                         type: integer
-                        description: Previous shard count.
                       fromMemory:
                         type: string
-                        description: Previous memory limit.
                       before:
                         type: number
-                        description: Miss ratio, eviction rate or largest share of one master before the
-                          step.
                       expected:
                         type: number
-                        description: Predicted value after the step.
                       result:
                         type: string
-                        description: '`Pending`, `Confirmed` or `NoGain`.'
                   scaleDownAfter:
                     type: string
-                    description: End of the pause after a scale-down that was reversed.
                   evictingSince:
                     type: string
-                    description: Start of evictions that may cause a scale-up.
                   rebalancedAt:
                     type: string
-                    description: Time of the last automatic rebalance.
                   rebalancePending:
                     type: boolean
-                    description: That rebalance is not planned yet.
                   askedFor:
                     type: string
-                    description: Size that the spec requests. When the requested size changes, autoscaling
-                      restarts from the new size.
               cache:
                 type: object
-                description: Hit ratio of a cluster that has an eviction policy.
                 properties:
                   message:
                     type: string
-                    description: Human-readable summary, or a note that there is no estimate yet.
-                  memory: &id001
+                  memory:
                     type: string
-                    description: Memory limit of each member.
-                  hitRatioPercent: &id002
+                  hitRatioPercent:
                     type: integer
-                    description: Percentage of key lookups that hit at this size.
                   curve:
                     type: array
-                    description: Estimated hit ratio at smaller and larger sizes.
                     items:
                       type: object
                       properties:
-                        memory: *id001
-                        hitRatioPercent: *id002
+                        memory:
+                          type: string
+                        hitRatioPercent:
+                          type: integer
                   changedAt:
                     type: string
-                    description: Time when the curve was last updated.
               sites:
                 type: object
-                description: State of `spec.sites`.
                 properties:
                   role:
                     type: string
-                    description: Primary, Standby or Promoting.
                   primary:
                     type: string
-                    description: Current primary site.
                   epoch:
                     type: integer
-                    description: Number of the primary's term.
                   link:
                     type: string
-                    description: 'Worst link: Up, Syncing or Down.'
                   lagSeconds:
                     type: integer
-                    description: Lag of the standby, rounded down.
                   shards:
                     type: array
-                    description: Link of each shard.
                     items:
                       type: object
                       properties:
                         shard:
                           type: integer
-                          description: Index of the shard.
                         link:
                           type: string
-                          description: 'Worst link: Up, Syncing or Down.'
                         lagSeconds:
                           type: integer
-                          description: Lag of the standby, rounded down.
                         completeUntil:
                           type: string
-                          description: Every earlier write was replicated.
                   missingSlots:
                     type: integer
-                    description: Slots without a copy here.
                   rejoined:
                     type: array
-                    description: Sites linked since a forced promotion.
                     items:
                       type: string
                   newerStandby:
                     type: string
-                    description: Reachable standby site that has more writes than this site.
                   staleRequest:
                     type: string
-                    description: Value of `spec.sites.primary` that is ignored as outdated.
                   lastPromotion:
                     type: object
-                    description: Last `redoubt.dev/force-promotion`.
                     properties:
                       request:
                         type: string
-                        description: Value of the annotation.
                       result:
                         type: string
-                        description: Accepted, Done, Refused or Failed.
                       message:
                         type: string
-                        description: Details of the result.
                       at:
                         type: string
-                        description: Time of the result.
                   lastResync:
                     type: object
-                    description: Last `redoubt.dev/resync`.
                     properties:
                       request:
                         type: string
-                        description: Value of the annotation.
                       result:
                         type: string
-                        description: Accepted, Done, Refused or Failed.
                       message:
                         type: string
-                        description: Details of the result.
                       at:
                         type: string
-                        description: Time of the result.
               tieBreaker:
                 type: object
-                description: Failure domain and lease state of each member.
                 x-kubernetes-preserve-unknown-fields: true
               externalAddress:
                 type: string
-                description: '`HOST:PORT` seed address for external clients. Present only with `spec.expose`.'
               selector:
                 type: string
-                description: Label selector of the master Pods, for the scale subresource.
               members:
                 type: string
-                description: Number of serving masters and of in-sync replicas, such as `3/3`.
               slots:
                 type: integer
-                description: Number of served hash slots, out of 16384.
               memory:
                 type: string
-                description: Highest `maxmemory` usage of any member, such as `41%`.
               figuresChangedAt:
                 type: string
-                description: Time of the member metrics in `shards`.
               conditions:
                 type: array
-                description: Conditions of the cluster. Ready, Reconciling and Stalled follow the kstatus
-                  conventions.
                 items:
                   type: object
                   required:
@@ -3042,457 +2377,318 @@ spec:
                   properties:
                     type:
                       type: string
-                      description: Type of the condition.
                     status:
                       type: string
-                      description: Status of the condition.
                       enum:
                       - 'True'
                       - 'False'
                       - Unknown
                     reason:
                       type: string
-                      description: Machine-readable reason for the status.
                     message:
                       type: string
-                      description: Human-readable details.
                     observedGeneration:
                       type: integer
-                      description: '`metadata.generation` on which the condition is based.'
                     lastTransitionTime:
                       type: string
-                      description: Time when `status` last changed.
                       format: date-time
                 x-kubernetes-list-type: map
                 x-kubernetes-list-map-keys:
                 - type
               shards:
                 type: array
-                description: State of each shard. Member metrics are updated only after a significant
-                  change, and at most every 30 seconds.
                 items:
                   type: object
                   properties:
                     shard:
                       type: integer
-                      description: Index of the shard.
                     state:
                       type: string
-                      description: 'State: Serving, ClusterDown, NoMaster, Forming, Joining, Draining,
-                        Leaving or Hibernated.'
                     slots:
                       type: string
-                      description: Slot ranges that the shard owns.
                     master:
                       type: string
-                      description: Pod of the master, or of the last master if the shard has no master.
                     masterEpoch:
                       type: integer
-                      description: Config epoch of that master.
                     durability:
                       type: string
-                      description: 'Current guarantee: Synchronous, Pending, Asynchronous, Degraded or
-                        Blocked. Present only with `spec.durability.mode: Synchronous`.'
                     copies:
                       type: object
-                      description: Evidence that the operator needs to delete a copy.
                       properties:
                         stream:
                           type: string
-                          description: The master's current replication stream.
                         source:
                           type: string
-                          description: Volume of that master, or its Pod if it has no volume.
                         contained:
                           type: array
-                          description: Volumes, or Pods without a volume, whose data that stream contains.
                           items:
                             type: string
                         released:
                           type: array
-                          description: Retired volumes that have no writes of their own.
                           items:
                             type: string
                         unreplicated:
                           type: object
-                          description: A recent write that a replica may lack.
                           properties:
                             position:
                               type: string
-                              description: Replication stream and offset.
                             holder:
                               type: string
-                              description: Volume or Pod of the master.
                             at:
                               type: string
-                              description: Time of the observation.
                             claim:
                               type: string
-                              description: PersistentVolumeClaim of the master, if any.
                             since:
                               type: string
-                              description: Time of the first observation at which a replica was not in
-                                sync.
                             missedBy:
                               type: array
-                              description: Pods that were not in sync.
                               items:
                                 type: string
                     dataLost:
                       type: boolean
-                      description: Whether all copies of the shard's data are lost. The operator then
-                        recreates the shard empty.
                     members:
                       type: array
-                      description: State of each member of the shard.
                       items:
                         type: object
                         properties:
                           pod:
                             type: string
-                            description: Name of the Pod.
                           state:
                             type: string
-                            description: State of the member. A healthy master is Serving and a healthy
-                              replica is InSync. Other states include Syncing, Loading, LinkDown, Astray
-                              (not replicating from the shard's master), Awaiting (no role yet), Yielding
-                              (restarted master that waits for a failover) and Terminating.
                           role:
                             type: string
-                            description: 'Role: `master` or `replica`.'
                           node:
                             type: string
-                            description: Name of the Kubernetes node.
                           nodeId:
                             type: string
-                            description: Cluster node ID, as in `CLUSTER MYID`.
                           restarts:
                             type: integer
-                            description: Last observed restart count of the container.
                           memory:
                             type: integer
-                            description: Used memory as a percentage of `maxmemory`.
                           memoryUsed:
                             type: string
-                            description: Used memory, such as `40Mi`.
                           hitRate:
                             type: integer
-                            description: Keyspace hit rate in percent.
                           evictedPerSecond:
                             type: integer
-                            description: Keys evicted per second.
                           keys:
                             type: integer
-                            description: Number of keys.
                           indexedPercent:
                             type: integer
-                            description: Progress of the search indexes. Present only during a build.
                           resumedEmpty:
                             type: boolean
-                            description: Whether the member restarted with missing data.
                           discardedAt:
                             type: string
-                            description: Time when the member last gave up writes in a full sync.
                           handedOver:
                             type: string
-                            description: 'Why the member recently gave up the master role: packet-loss
-                              or slow-disk.'
                           divergedCopy:
                             type: string
-                            description: File that preserves a former master's data, including writes
-                              lost in a failover.
               blockers:
                 type: array
-                description: Problems that prevent the operator from making progress.
                 items:
                   type: object
                   properties:
                     reason:
                       type: string
-                      description: Machine-readable reason.
                     evidence:
                       type: string
-                      description: Human-readable description of the problem.
                     hint:
                       type: string
-                      description: Suggested action.
                     shard:
                       type: integer
-                      description: Index of the affected shard.
               auth:
                 type: object
-                description: Password of the `default` user that is in effect on every member.
                 properties:
                   secretName:
                     type: string
-                    description: Name of the Secret that holds the password.
                   resourceVersion:
                     type: string
-                    description: '`resourceVersion` of the Secret that is in effect.'
                   previousValidUntil:
                     type: string
-                    description: Time when the previous password expires.
                   nextChangeAt:
                     type: string
-                    description: Time of the next automatic rotation. Present only with `spec.auth.rotateEvery`.
               users:
                 type: array
-                description: ACL users from `spec.users` that the operator has applied.
                 items:
                   type: object
                   properties:
                     name:
                       type: string
-                      description: Name of the ACL user.
                     secretName:
                       type: string
-                      description: Name of the Secret that holds the user's passwords.
                     resourceVersion:
                       type: string
-                      description: '`resourceVersion` of the Secret that is in effect on every member.'
               originalDirectives:
                 type: object
-                description: Values that directives return to when you remove them from `spec.config`.
                 additionalProperties:
                   type: string
               unknownDirectives:
                 type: array
-                description: Directives in `spec.config` that are ignored because the server does not
-                  support them or the operator withholds them.
                 items:
                   type: string
               refusedDirectives:
                 type: array
-                description: Directives in `spec.config` whose value a server rejected. The operator omits
-                  these directives from `redis.conf`.
                 items:
                   type: object
                   properties:
                     directive:
                       type: string
-                      description: Name of the directive.
                     value:
                       type: string
-                      description: Rejected value.
                     message:
                       type: string
-                      description: Error that the server returned.
               notes:
                 type: array
-                description: Non-blocking limitations, such as a missing optional permission.
                 items:
                   type: string
               warnings:
                 type: array
-                description: Likely mistakes in the spec, each with its fix.
                 items:
                   type: string
               lastValidSpec:
                 type: string
-                description: The last valid spec as JSON, in effect while `spec` is invalid.
               volumeSize:
                 type: string
-                description: Size of the smallest volume, or `0` until every member has a volume.
                 maxLength: 64
               lastPodRemovedAt:
                 type: string
-                description: Time of the last Pod removal.
               lastWorkingSpec:
                 type: string
-                description: The spec before a rolling update as JSON. New Pods use its template if the
-                  update halts.
               pausedUpdate:
                 type: object
-                description: Rolling update that waits for a retry.
                 properties:
                   revision:
                     type: string
-                    description: Revision that failed.
                   message:
                     type: string
-                    description: Last failure.
                   since:
                     type: string
-                    description: Time of the first failure.
                   retryAt:
                     type: string
-                    description: Time of the next attempt.
               memberMoves:
                 type: array
-                description: Recent moves that restore the spread.
                 items:
                   type: object
                   properties:
                     shard:
                       type: integer
-                      description: Index of the shard.
                     pod:
                       type: string
-                      description: Replica to replace.
                     attempts:
                       type: integer
-                      description: Recent attempts.
                     at:
                       type: string
-                      description: Start of the last attempt.
                     message:
                       type: string
-                      description: Why the attempt failed.
                     nodes:
                       type: array
                       items:
                         type: string
-                      description: Preferred nodes, during a move.
                     members:
                       type: array
                       items:
                         type: string
-                      description: UIDs of the earlier Pods, during a move.
               surge:
                 type: object
-                description: State of `update.surge`.
                 properties:
                   revision:
                     type: string
-                    description: Target revision.
                   message:
                     type: string
-                    description: Why a member has no room.
                   since:
                     type: string
-                    description: Start of the wait.
                   skipped:
                     type: boolean
-                    description: The wait has ended without room.
                   pendingPods:
                     type: array
-                    description: UIDs of waiting Pods.
                     items:
                       type: string
                   respreading:
                     type: array
-                    description: Shards that restore their spread.
                     items:
                       type: integer
               keptCopies:
                 type: array
-                description: Volumes and files that may have writes which the cluster lacks.
                 items:
                   type: object
                   properties:
                     shard:
                       type: integer
-                      description: Index of the shard.
                     claim:
                       type: string
-                      description: Name of the PersistentVolumeClaim.
                     pod:
                       type: string
-                      description: Pod that has the file.
                     file:
                       type: string
-                      description: Diverged file in `/data`. Absent if the whole volume is kept.
                     since:
                       type: string
-                      description: Start of the retention period.
                     writes:
                       type: string
-                      description: '`InFlight` or `Recent` if the file has only the normal loss of a failover.'
               replacedVolumes:
                 type: array
-                description: Most recent automatic volume replacements.
                 items:
                   type: object
                   properties:
                     claim:
                       type: string
-                      description: Name of the old PersistentVolumeClaim.
                     shard:
                       type: integer
-                      description: Index of the shard.
                     reason:
                       type: string
-                      description: 'Reason: NodeLost or FilesDamaged.'
                     at:
                       type: string
-                      description: Time of the replacement.
               maintenance:
                 type: object
-                description: State of `spec.maintenanceWindow`.
                 properties:
                   nextWindowAt:
                     type: string
-                    description: Time when the next window opens. Absent while a window is open.
                   message:
                     type: string
-                    description: The work that waits for the next window.
                   updating:
                     type: boolean
-                    description: Whether a rolling update has started.
               lastFailover:
                 type: object
-                description: Most recent change of master, by failover or switchover.
                 properties:
                   shard:
                     type: integer
-                    description: Index of the shard.
                   at:
                     type: string
-                    description: Time when the new master started serving.
                   from:
                     type: string
-                    description: Pod of the old master.
                   to:
                     type: string
-                    description: Pod of the new master.
                   unavailableSeconds:
                     type: string
-                    description: Time in seconds without a serving master. An estimate if the master froze
-                      or was cut off.
               lastSwitchover:
                 type: object
-                description: Most recent request through the `redoubt.dev/switchover` annotation.
                 properties:
                   request:
                     type: string
-                    description: Value of the annotation.
                   result:
                     type: string
-                    description: 'Result: Accepted, Done, Refused or Failed.'
                   message:
                     type: string
-                    description: Human-readable details of the result.
                   at:
                     type: string
-                    description: Time when `result` last changed.
                   shard:
                     type: integer
-                    description: Index of the shard.
                   from:
                     type: string
-                    description: Pod that was the master at the time of the request.
                   to:
                     type: string
-                    description: Pod selected for promotion.
               lastDataLossOverride:
                 type: object
-                description: Most recent request through the `redoubt.dev/accept-data-loss` annotation.
                 properties:
                   request:
                     type: string
-                    description: Value of the annotation.
                   result:
                     type: string
-                    description: 'Result: Accepted, Done, Refused or Failed.'
                   message:
                     type: string
-                    description: Human-readable details of the result.
                   at:
                     type: string
-                    description: Time when `result` last changed.
                   shard:
                     type: integer
-                    description: Index of the shard.
   - name: v1beta1
     served: true
     storage: false
@@ -6377,10 +5573,10 @@ spec:
                   message:
                     type: string
                     description: Human-readable summary, or a note that there is no estimate yet.
-                  memory: &id003
+                  memory: &id001
                     type: string
                     description: Memory limit of each member.
-                  hitRatioPercent: &id004
+                  hitRatioPercent: &id002
                     type: integer
                     description: Percentage of key lookups that hit at this size.
                   curve:
@@ -6389,8 +5585,8 @@ spec:
                     items:
                       type: object
                       properties:
-                        memory: *id003
-                        hitRatioPercent: *id004
+                        memory: *id001
+                        hitRatioPercent: *id002
                   changedAt:
                     type: string
                     description: Time when the curve was last updated.

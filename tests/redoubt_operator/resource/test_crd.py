@@ -43,9 +43,18 @@ def test_the_generated_files_are_current():
 def test_all_versions_have_one_schema_so_that_nothing_is_lost_between_them():
     old, new = crd()["spec"]["versions"]
     assert (old["name"], old["storage"], new["name"], new["storage"]) == ("v1alpha1", True, "v1beta1", False)
+    for node in nodes([old["schema"], new["schema"]]):
+        if isinstance(node.get("description"), str):
+            del node["description"]
     differing = {"name": "", "storage": None}
     assert {**old, **differing} == {**new, **differing}
     assert crd()["spec"]["conversion"] == {"strategy": "None"}
+
+
+def test_the_stored_version_refers_to_the_descriptions_of_the_preferred_version():
+    old, _ = crd()["spec"]["versions"]
+    [description] = [node["description"] for node in nodes(old["schema"]) if "description" in node]
+    assert "v1beta1" in description
 
 
 def test_no_default_is_written_into_a_resource():

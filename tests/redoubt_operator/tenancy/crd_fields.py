@@ -55,7 +55,7 @@ def crd_fields():
     for path in sorted(MANIFESTS.glob("*crd*.yaml")):
         for crd in yaml.load_all(path.read_text(), yaml.CSafeLoader):
             named = crd["spec"]["names"]
-            spec = crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]
+            spec = crd["spec"]["versions"][-1]["schema"]["openAPIV3Schema"]["properties"]["spec"]
             for names, schema in _leaves(spec, ()):
                 yield CrdField(named["kind"], named["plural"], names, schema)
 

@@ -7,7 +7,8 @@ applied resource. CEL rules reject values that can never be valid. Errors that o
 set the Stalled condition.
 
 `kubectl apply` stores the whole CRD in an annotation of at most 256 KiB, and each version repeats the schema.
-A test keeps the CRD below 85% of that size.
+Descriptions are two fifths of a schema, so only the preferred version has them. `kubectl explain` reads that
+version. A test keeps the CRD below 85% of the limit.
 
 Source: Kubernetes documentation, "Extend the Kubernetes API with CustomResourceDefinitions".
 """
@@ -161,6 +162,7 @@ def print_crd() -> str:
 
 
 def _version(name: str, *, is_stored: bool) -> Schema:
+    schema = _root_schema()
     return {
         "name": name,
         "served": True,
@@ -174,7 +176,7 @@ def _version(name: str, *, is_stored: bool) -> Schema:
                 "labelSelectorPath": ".status.selector",
             },
         },
-        "schema": {"openAPIV3Schema": _root_schema()},
+        "schema": {"openAPIV3Schema": _without_descriptions(schema) if is_stored else schema},
     }
 
 
@@ -195,6 +197,20 @@ def _root_schema() -> Schema:
             "status": status_schema(),
         },
     }
+
+
+def _without_descriptions(root: Schema) -> Schema:
+    """Return the same validation, and refer `kubectl explain` to the version that describes the fields."""
+
+    def stripped(schema: Schema) -> Schema:
+        kept = {keyword: value for keyword, value in schema.items() if keyword != "description"}
+        if "properties" in kept:
+            kept["properties"] = {name: stripped(field) for name, field in kept["properties"].items()}
+        nested = (one for one in ("items", "additionalProperties") if isinstance(kept.get(one), dict))
+        return kept | {keyword: stripped(kept[keyword]) for keyword in nested}
+
+    reference = f"Version {names.VERSION_NEWER} has the same fields and describes them."
+    return {"description": f"{root['description']} {reference}", **stripped(root)}
 
 
 def _field(schema: Schema, path: str) -> Schema:
