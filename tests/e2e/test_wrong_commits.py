@@ -67,10 +67,14 @@ def test_a_limit_range_cannot_make_an_update_end_on_a_full_master(platform):
         deployment.wait_until(
             lambda: "memory limit of 170Mi" in prediction(deployment, spec), TIMEOUT_S, "check sees the data"
         )
+        assert "Effect: halted update" in prediction(deployment, spec)
         deployment.apply(**spec)
         wait_for_problem(deployment, "memory limit of 170Mi")
         assert deployment.master_of(0)["metadata"]["uid"] == first and master(deployment).set("key:0", "new")
-        settle(deployment, spec | with_limit("256Mi"))
+        limits[0]["default"]["memory"] = "256Mi"
+        platform.apply(manifest | {"spec": {"limits": limits}}, deployment.namespace)
+        settle(deployment, spec)
+        assert deployment.master_of(0)["metadata"]["uid"] != first
         assert master(deployment).set("key:0", "newer") and master(deployment).dbsize() == keys
 
 

@@ -575,3 +575,5 @@ class Plan:
     requeue_after_s: float
     users: UserReport | None = None
     """The decisions about RedoubtUsers, if there are any."""
+    dry_run: Manifest | None = None
+    """A Pod whose admitted form the next plans need as `Observation.admission`."""

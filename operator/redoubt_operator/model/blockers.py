@@ -240,6 +240,12 @@ class BlockerReason(DeclaredBlocker):
         "data. [No other Pod is updated](../how-to/maintenance.md#roll-back-a-failed-update).",
         "Correct or revert the spec.",
     )
+    MEMBER_TOO_SMALL = (
+        BlockerType("MemberTooSmall", Priority.OPERATION, Stalls.NO),
+        "A member has [too little memory](../how-to/maintenance.md#roll-back-a-failed-update) for the data "
+        "of its shard, and would reject writes as the master.",
+        "Set the limit in the hint, or correct the LimitRange.",
+    )
     BUDGET_REFUSES = (
         BlockerType("BudgetRefuses", Priority.OPERATION, Stalls.NO),
         "The shard's PodDisruptionBudget allows no eviction, although all members are in sync.",

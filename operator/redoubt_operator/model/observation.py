@@ -416,6 +416,14 @@ class ApiRefusal:
 
 
 @dataclass(frozen=True, slots=True)
+class Admission:
+    """A new member as the API server admitted it in a dry run, after LimitRanges and webhooks."""
+
+    revision: str
+    memory_limit_bytes: int | None
+
+
+@dataclass(frozen=True, slots=True)
 class JobPod:
     """A Pod that runs a backup, a restore or an archive."""
 
@@ -491,6 +499,8 @@ class Observation:
     outages: tuple[Outage, ...] = ()
     refusals: tuple[ConfigRefusal, ...] = ()
     api_refusals: tuple[ApiRefusal, ...] = ()
+    admission: Admission | None = None
+    """The result of the last plan's `dry_run`."""
 
     def member(self, pod: Pod) -> Member | None:
         return next((member for member in self.members if member.pod_uid == pod.uid), None)

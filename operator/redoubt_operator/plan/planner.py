@@ -93,6 +93,11 @@ from redoubt_operator.plan.rollout.master_spread import spread_masters
 from redoubt_operator.plan.rollout.node_drain import move_masters_off_cordoned_nodes
 from redoubt_operator.plan.rollout.passing_refusals import without_earlier_refusals, without_passing_refusals
 from redoubt_operator.plan.rollout.rolling_update import replace_outdated_pods
+from redoubt_operator.plan.rollout.small_members import (
+    leave_small_masters,
+    report_small_members,
+    with_small_members,
+)
 from redoubt_operator.plan.rollout.surge import with_default_surge, with_surge
 from redoubt_operator.plan.rollout.surge_capacity import handle_surge_capacity, with_surge_capacity
 from redoubt_operator.plan.rollout.topology_change import next_topology_step
@@ -153,6 +158,7 @@ def plan(
     draft = Draft(restore=bootstrap_status(spec, seen), ends_voting=step.ends_voting)
     report_bad_references(user_spec, draft)
     draft.keeps_site_term = step.spec.sites is not None and may_replace_original(seen)
+    view = with_small_members(effective, view, draft, now_s)
     view = with_maintenance_window(effective, view, draft, now_s)
     working = last_working_spec(user_spec, effective, view, origin.text)
     view = with_member_move(effective, view, now_s)
@@ -241,7 +247,9 @@ def _run_rules(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: float)
             remove_surplus_member(spec, view, shard, draft)
     differences = (*reconcile_live_config(spec, view, draft, now_s), *reconcile_tls_phase(spec, view, draft))
     resize_pods_in_place(spec, view, draft, now_s)
+    leave_small_masters(spec, view, draft)
     replace_outdated_pods(spec, view, draft, now_s)
+    report_small_members(spec, view, draft)
     spread_masters(spec, view, draft, now_s)
     move_members(spec, view, draft, now_s)
     expire_copies(spec, view, draft, now_s)
@@ -303,4 +311,4 @@ def _with_status(draft: Draft, seen: Observation, status: Mapping[str, Any], lon
     )
     changed = None if status == seen.status else status
     actions: tuple[Action, ...] = tuple(draft.actions)
-    return Plan(actions, changed, requeue_after_s, draft.users)
+    return Plan(actions, changed, requeue_after_s, draft.users, draft.dry_run)

@@ -22,7 +22,7 @@ from redoubt_operator.plan.config.member_memory import data_bytes, room_bytes
 from redoubt_operator.plan.core.conditions import CACHE_POLICIES, previous_condition
 from redoubt_operator.plan.core.draft import Draft
 from redoubt_operator.plan.core.messages import sentences
-from redoubt_operator.plan.core.view import ClusterView, Shard
+from redoubt_operator.plan.core.view import ClusterView, Server
 from redoubt_operator.plan.core.view_builder import build_view
 from redoubt_operator.plan.manifests import objects, pods
 from redoubt_operator.plan.members.member_count import free_serial, is_outdated
@@ -50,6 +50,7 @@ class Effect(StrEnum):
     ROLLING_UPDATE = "rolling update"
     RESHARDING = "resharding"
     HIBERNATION = "hibernation"
+    HALTED_UPDATE = "halted update"
     REFUSAL = "refusal"
 
 
@@ -103,7 +104,7 @@ def predict(spec: ClusterSpec, origin: SpecOrigin, seen: Observation, now_s: flo
         new_pod=new_pod if outdated or added else None,
         new_claim=new_claim if needs_claim else None,
         added_members=added,
-        judge_limit=partial(_shortage, final, [view.shards[one.shard] for one in outdated]),
+        judge_limit=partial(_shortage, final, view, outdated),
         claim_patches=_claim_patches(planned, view),
     )
 
@@ -131,9 +132,16 @@ def _new_member(spec: ClusterSpec, view: ClusterView) -> tuple[Manifest, Manifes
     return pods.pod(spec, meta, 0, serial, name, mounts_record=is_record_ours(view.seen)), claim
 
 
-def _shortage(spec: ClusterSpec, shards: list[Shard], limit: int | None) -> str:
+def _shortage(spec: ClusterSpec, view: ClusterView, outdated: list[Server], limit: int | None) -> str:
+    """An update that replaces only small members, such as the revert of a halted update, can finish."""
+    room = room_bytes(spec, limit)
+    shards = (
+        view.shards[one.shard] for one in outdated if room_bytes(spec, one.pod.memory_limit_bytes) > room
+    )
     flaw = next(filter(None, (memory_shortage(spec, one, limit) for one in shards)), None)
-    return "" if flaw is None else f"As Kubernetes admits it, a new Pod {flaw.phrase} {flaw.hint}"
+    if flaw is None:
+        return ""
+    return f"The rolling update would halt. As Kubernetes admits it, a new Pod {flaw.phrase} {flaw.hint}"
 
 
 def _eviction_warning(spec: ClusterSpec, view: ClusterView) -> str:

@@ -17,6 +17,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
 from redoubt_operator.act.adoption import adopt_orphans
+from redoubt_operator.act.dry_runs import DryRuns
 from redoubt_operator.act.execute import Executor, Failure
 from redoubt_operator.act.status_write import replace_status
 from redoubt_operator.kube.client import Kube
@@ -87,6 +88,7 @@ class _Cluster:
     refusals: dict[tuple[str, tuple[str, ...]], ConfigRefusal] = field(default_factory=dict)
     # The requests that the API refused in the last reconcile.
     api_refusals: tuple[ApiRefusal, ...] = ()
+    dry_runs: DryRuns = field(default_factory=DryRuns)
     has_new_record: bool = False  # The last reconcile stored a new version of the tie-breaker's record.
     postponed_events: tuple[RecordEvent, ...] = ()
 
@@ -242,6 +244,7 @@ class Reconciler:
                 node_pool=self.node_pool.nodes,
                 refusals=tuple(cluster.refusals.values()),
                 api_refusals=cluster.api_refusals,
+                admission=cluster.dry_runs.admission,
                 generated_secrets=self._kube.generated_secrets.take(key),
                 user_requests=UserRequests() if self._users is None else self._users.requests(key),
             ),
@@ -267,6 +270,7 @@ class Reconciler:
         )
         if is_steady:
             await prepare_scale_target(self._kube, key, manifest)
+        await cluster.dry_runs.refresh(self._kube, wanted.dry_run, time.monotonic())
         cluster.note_refusals(failures)
         for failure in failures:
             if failure.foreign is not None:

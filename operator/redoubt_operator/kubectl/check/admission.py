@@ -13,30 +13,33 @@ from redoubt_operator.kube.errors import ApiError
 from redoubt_operator.kube.resources import CLAIMS, PODS, QUOTAS, Json, Resource
 from redoubt_operator.model.names import CONTAINER
 from redoubt_operator.model.observation import Manifest
-from redoubt_operator.plan.prediction import Prediction
+from redoubt_operator.plan.prediction import Effect, Prediction
 from redoubt_operator.plan.rollout.surge_capacity import QUOTA_EXCEEDED
 from redoubt_operator.resource import quantity
 
 Usage = dict[str, Decimal]
 
 
-async def objection_to_members(kube: Kube, prediction: Prediction) -> str:
-    """Return why the new members could not work, or "". Raises ApiError if one of them is rejected."""
+async def objection_to_members(kube: Kube, prediction: Prediction) -> tuple[Effect, str] | None:
+    """Return how and why the new members would fail. Raises ApiError if one of them is rejected."""
     if prediction.new_pod is None:
-        return ""
+        return None
     try:
         pod = await _admitted(kube, PODS, prediction.new_pod)
     except ApiError as error:
         if prediction.added_members or QUOTA_EXCEEDED not in error.api_message:
             raise
-        return ""  # A rolling update frees the quota of each Pod that it replaces.
+        return None  # A rolling update frees the quota of each Pod that it replaces.
     usage = pod_usage(pod)
     if prediction.new_claim is not None:
         usage |= claim_usage(await _admitted(kube, CLAIMS, prediction.new_claim))
-    if (objection := prediction.judge_limit(_memory_limit_bytes(pod))) or prediction.added_members < 2:
-        return objection
+    if halt := prediction.judge_limit(_memory_limit_bytes(pod)):
+        return Effect.HALTED_UPDATE, halt
+    if prediction.added_members < 2:
+        return None
     quotas = await kube.request("GET", QUOTAS, prediction.new_pod["metadata"]["namespace"])
-    return exceeded_quota(quotas["items"], usage, prediction.added_members)
+    shortage = exceeded_quota(quotas["items"], usage, prediction.added_members)
+    return (Effect.REFUSAL, shortage) if shortage else None
 
 
 def pod_usage(pod: Json) -> Usage:

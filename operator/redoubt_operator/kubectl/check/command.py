@@ -147,13 +147,14 @@ async def _add_prediction(findings: Findings, kube: Kube, live: Json, after: Jso
     if any(one[0] == "config" for one in changed):
         findings.notes.append("The servers check the names and values in spec.config when you apply them.")
     objection = await _try_request(findings, "the new members", objection_to_members(kube, prediction))
-    if objection and not findings.errors:  # The planner's own refusal may have the same cause.
-        findings.errors.append(objection)
     for patch in prediction.claim_patches[:1]:
         await _try_request(
             findings, "the change of the volumes", patched_claim(kube, seen.meta.namespace, patch)
         )
     findings.effects = (Effect.REFUSAL,) if findings.errors else prediction.effects
+    if objection and not findings.errors:  # The planner's own refusal may have the same cause.
+        effect, cause = objection
+        findings.effects, findings.errors = (effect,), [cause]
 
 
 async def _try_request(findings: Findings, subject: str, dry_run: Awaitable[T]) -> T | None:

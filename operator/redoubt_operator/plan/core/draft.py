@@ -79,6 +79,7 @@ class Draft:
     archive: Mapping[str, Any] | None = None  # The archive's status fields. None: unchanged.
     archive_hint: str = ""  # The spec fields that can explain a failure of the archive Pod.
     autoscaling: Mapping[str, Any] | None = None  # status.autoscaling. None: unchanged.
+    dry_run: Mapping[str, Any] | None = None  # A Pod whose admitted form the next plans need.
     requeue_after_s: float | None = None
 
     def do(self, action: Action, requeue_after_s: float = SOON_S) -> None:

@@ -345,6 +345,13 @@ class Shard:
         return tuple(one for one in self.replicas if one.pod.uid in linked)
 
     @property
+    def proven_members(self) -> tuple[Server, ...]:
+        """The standard for a replacement: the master, and the oldest member, which no failover changes."""
+        started = (one for one in self.staying if one.state is not ServerState.STARTING)
+        oldest = min(started, key=lambda one: (one.pod.created_at_s, one is not self.master), default=None)
+        return tuple(one for one in self.servers if one is self.master or one is oldest)
+
+    @property
     def unreachable(self) -> tuple[Server, ...]:
         return tuple(server for server in self.servers if server.state is ServerState.UNREACHABLE)
 
@@ -409,6 +416,8 @@ class ClusterView:
     is_window_closed: bool = False  # Planned work waits for the maintenance window.
     next_window_at: str = ""  # Set while a valid maintenance window is closed.
     pods_deferred: frozenset[str] = frozenset()  # Names of Pods whose replacement waits for the window.
+    pods_admitted_small: frozenset[str] = frozenset()  # Names of Pods whose admitted limit is too low.
+    pods_undersized: frozenset[str] = frozenset()  # Those of them for which a new Pod gets more memory.
     fallback: Fallback | None = None
     update_pause: Mapping[str, Any] | None = None  # status.pausedUpdate
     surge: Surge = Surge()

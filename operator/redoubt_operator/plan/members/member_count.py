@@ -94,12 +94,14 @@ def _members_for_proof(spec: ClusterSpec, shard: Shard) -> int:
 def is_outdated(view: ClusterView, server: Server) -> bool:
     """Return whether a rolling update must replace a Pod.
 
-    The cause is an old revision, the wrong volume, the old topology, a refused resize, or an old Pod template
-    when a newer template is required or approved.
+    The cause is an old revision, the wrong volume, the old topology, a refused resize, too little admitted
+    memory, or an old Pod template when a newer template is required or approved.
     """
     if server.pod.name in view.pods_deferred:
         return False
     if server.pod.name in view.pods_with_wrong_volume or server.pod.name in view.pods_with_old_topology:
+        return True
+    if server.pod.name in view.pods_undersized:
         return True
     if server.pod.template < view.template_min or is_resize_refused(view, server):
         return True

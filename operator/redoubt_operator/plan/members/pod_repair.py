@@ -13,6 +13,7 @@ These rules never delete a serving master or a volume. A Pod without a running p
 volume_replacement.py handles the Pods that would fail again on the same volume.
 """
 
+import math
 from typing import Final
 
 from redoubt_operator.model.blockers import BlockerReason
@@ -261,6 +262,7 @@ def _end_back_off(view: ClusterView, shard: Shard, server: Server, draft: Draft)
     ended = "" if last is None else f" after {describe_termination(last)}"
     # Without a master, delete only a Pod that has no data or that keeps its data on a volume.
     may_go = shard.has_proven_master or not shard.was_formed or bool(server.pod.claim)
+    may_go &= not _has_irreplaceable_memory(view, shard, server)
     change = _changed_since_crash(view, server)
     if change and may_go and draft.can_create_pods:
         because = f"Deleted Pod {server.pod.name} to end its CrashLoopBackOff{ended}: {change}."
@@ -286,6 +288,18 @@ def _end_back_off(view: ClusterView, shard: Shard, server: Server, draft: Draft)
             server.shard,
         )
     )
+
+
+def _has_irreplaceable_memory(view: ClusterView, shard: Shard, server: Server) -> bool:
+    """Return whether a Pod that will run again has the memory that other members and a new Pod lack.
+
+    During a failover, the size of the data is unknown, so any smaller replica counts.
+    """
+    last, lacking = server.pod.container.last_termination, view.pods_admitted_small - view.pods_undersized
+    small = shard.replicas if shard.master is None else [it for it in shard.staying if it.pod.name in lacking]
+    limit = server.pod.memory_limit_bytes or math.inf
+    is_larger = any(limit > (one.pod.memory_limit_bytes or math.inf) for one in small)
+    return is_larger and last is not None and _ran_well(last)
 
 
 def _crash_hint(shard: Shard, server: Server) -> str:
@@ -326,6 +340,8 @@ def _changed_since_crash(view: ClusterView, server: Server) -> str:
     """Return a phrase that names what changed since the container last exited, or ""."""
     if view.is_superseded(server):
         return "the spec has changed"
+    if server.pod.name in view.pods_undersized:
+        return "a new Pod gets more memory"
     last, name = server.pod.container.last_termination, config_map_name(view.seen.meta.name)
     maps = () if isinstance(view.seen.config_maps, Unknown) else view.seen.config_maps
     entries = (

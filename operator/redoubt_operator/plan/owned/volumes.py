@@ -39,11 +39,11 @@ def reconcile_volumes(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s:
             draft.block(_not_expanded(waiting[0]))
 
 
-def is_on_trial(view: ClusterView, shard: Shard, replica: Server) -> bool:
-    """Return whether a replica has a new kind of volume, on which its shard does not depend yet."""
+def is_on_trial(view: ClusterView, shard: Shard, member: Server) -> bool:
+    """Return whether a member has a new kind of volume, on which its shard does not depend yet."""
     wrong = view.pods_with_wrong_volume
-    is_moving = shard.master is not None and shard.master.pod.name in wrong
-    return is_moving and bool(replica.pod.claim) and replica.pod.name not in wrong
+    is_moving = shard.master is not None and any(one.pod.name in wrong for one in shard.proven_members)
+    return is_moving and bool(member.pod.claim) and member.pod.name not in wrong
 
 
 def expanding_claims(spec: ClusterSpec, view: ClusterView) -> list[Claim]:

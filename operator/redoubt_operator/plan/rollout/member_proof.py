@@ -4,8 +4,9 @@ A Pod that is in sync has the data, but may still fail every write as a master. 
 a LimitRange or a webhook sets the real memory limit, and only a save shows whether a snapshot fits a volume.
 This module therefore checks the member that Kubernetes has created.
 
-The master is the standard. A member that is no worse than its master passes, so a full shard can be updated,
-and an update that corrects or reverts a mistake is never halted by that mistake.
+`Shard.proven_members` is the standard. A member that is no worse passes, so a full shard can be updated, and
+an update that corrects or reverts a mistake is never halted by that mistake. A failover can promote a member
+that has failed the proof, so the proof ignores a member's role.
 """
 
 from typing import Final, NamedTuple
@@ -43,42 +44,64 @@ class Flaw(NamedTuple):
 
 
 def replacements(view: ClusterView, shard: Shard) -> list[Server]:
-    """Return the synced replicas that have the wanted revision and volume."""
-    return [one for one in shard.replicas if one.pod.revision == view.revision and not is_outdated(view, one)]
+    """Return the master and the synced replicas, if they have the wanted revision and volume."""
+    members = (one for one in (shard.master, *shard.replicas) if one is not None)
+    return [one for one in members if one.pod.revision == view.revision and not is_outdated(view, one)]
 
 
-def flaw_of(spec: ClusterSpec, view: ClusterView, shard: Shard, replica: Server) -> Flaw | None:
-    """Return why a replica would reject the writes that its master accepts."""
-    if shortage := memory_shortage(spec, shard, replica.pod.memory_limit_bytes):
-        retry = f"If you correct a LimitRange or a webhook instead, delete Pod {replica.pod.name} afterwards."
-        return Flaw(shortage.phrase, f"{shortage.hint} {retry}")
-    if shard.master is None or shard.master.refuses_writes_for_disk or replica.status is None:
+def flaw_of(spec: ClusterSpec, view: ClusterView, shard: Shard, member: Server) -> Flaw | None:
+    """Return why a member would reject the writes that a proven member accepts."""
+    if shortage := memory_flaw(spec, view, member):
+        return shortage
+    is_shared = all(one.refuses_writes_for_disk for one in shard.proven_members if one is not member)
+    if shard.master is None or is_shared or member.status is None:
         return None
-    error = replica.status.write_error
-    if replica.refuses_writes_for_disk or (error and is_on_trial(view, shard, replica)):
+    error = member.status.write_error
+    if member.refuses_writes_for_disk or (error and is_on_trial(view, shard, member)):
         hint = "If the volume is too small, raise spec.storage.size. Otherwise correct or revert the spec."
         return Flaw(f"cannot save its data: {error}", hint)
     return None
 
 
-def memory_shortage(spec: ClusterSpec, shard: Shard, limit: int | None) -> Flaw | None:
-    """Return the flaw of a member with this memory limit, if it has less room than the master and needs more.
+def memory_flaw(spec: ClusterSpec, view: ClusterView, member: Server) -> Flaw | None:
+    """Return the memory shortage of a member, unless a resize is about to change its limit."""
+    limit = member.pod.memory_limit_bytes
+    shortage = memory_shortage(spec, view.shards[member.shard], limit)
+    if shortage is None or member.pod.name in view.pods_resizable:
+        return None
+    if limit == memory_limit_bytes(spec):
+        return shortage
+    other = (
+        "Alternatively, correct the LimitRange or the webhook that sets the limit. Under a full "
+        f"ResourceQuota, then delete Pod {member.pod.name}."
+    )
+    return Flaw(shortage.phrase, f"{shortage.hint} {other}")
 
-    A cache evicts keys instead. The autoscaler corrects its own choice, but only after the update.
-    """
-    master = shard.master
-    is_autoscaled = spec.autoscaling is not None and limit == memory_limit_bytes(spec)
-    if master is None or limit is None or is_autoscaled or spec.memory.eviction_policy in CACHE_POLICIES:
+
+def memory_shortage(spec: ClusterSpec, shard: Shard, limit: int | None) -> Flaw | None:
+    """Return the flaw of a member with this limit, if it lacks room that a proven member has."""
+    if shard.master is None or limit is None or not lacks_room(spec, shard, limit):
         return None
-    room, needed_bytes = room_bytes(spec, limit), int(data_bytes(master) / SHARE_MAX)
-    if room >= min(needed_bytes, room_bytes(spec, master.pod.memory_limit_bytes)):
+    room = room_bytes(spec, limit)
+    if all(room >= room_bytes(spec, one.pod.memory_limit_bytes) for one in shard.proven_members):
         return None
-    needed_bytes = rounded_up(needed_bytes)
+    needed_bytes = rounded_up(int(data_bytes(shard.master) / SHARE_MAX))
     return Flaw(
         f"has a memory limit of {limit // MIB}Mi, which leaves {max(int(room), 0) // MIB} MiB for data, but "
         f"shard {shard.index} needs {needed_bytes // MIB} MiB.",
         f"Set spec.resources.limits.memory to {sufficient_limit_mib(spec, needed_bytes)}Mi or more.",
     )
+
+
+def lacks_room(spec: ClusterSpec, shard: Shard, limit: int | None) -> bool:
+    """Return whether a shard's data is too large for a member with this memory limit.
+
+    A cache evicts keys instead. The autoscaler corrects its own choice, but only after the update.
+    """
+    is_autoscaled = spec.autoscaling is not None and limit == memory_limit_bytes(spec)
+    if shard.master is None or is_autoscaled or spec.memory.eviction_policy in CACHE_POLICIES:
+        return False
+    return room_bytes(spec, limit) < int(data_bytes(shard.master) / SHARE_MAX)
 
 
 def awaiting_trial(spec: ClusterSpec, view: ClusterView, shard: Shard) -> list[Server]:

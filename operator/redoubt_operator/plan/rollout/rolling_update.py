@@ -151,7 +151,7 @@ def _update_shard(
         if allows_eviction(spec, view, shard):
             if victim.pod.node not in starting:
                 starting.add(victim.pod.node)
-                _remove(view, victim, draft, _replacement_of(spec, view, victim))
+                _remove(view, victim, draft, replacement_of(spec, view, victim))
         elif granted is not None:  # Complete an interrupted eviction, which the budget already counts.
             _remove(view, granted, draft)
         elif unready := [one for one in replicas if one.pod.is_sidecar_unready]:
@@ -170,7 +170,7 @@ def _update_shard(
         switch_over(shard, candidate, because, draft, is_leaving=True)
 
 
-def _replacement_of(spec: ClusterSpec, view: ClusterView, server: Server) -> Manifest:
+def replacement_of(spec: ClusterSpec, view: ClusterView, server: Server) -> Manifest:
     """Return the Pod that would replace a member, for a dry run."""
     meta = view.seen.meta
     claim = "" if spec.storage is None else names.volume_name(meta.name, server.shard, server.serial)
@@ -203,6 +203,8 @@ def _remove(view: ClusterView, victim: Server, draft: Draft, replacement: Manife
         because = f"Replacing Pod {pod.name} because its volume is deleted or does not match spec.storage."
     elif pod.name in view.pods_with_old_topology:
         because = f"Replacing Pod {pod.name} because it still runs with the previous topology."
+    elif pod.name in view.pods_undersized:
+        because = f"Replacing Pod {pod.name} because it lacks memory, and a new Pod gets more."
     elif is_resize_refused(view, victim):
         because = f"Replacing Pod {pod.name} because it cannot be resized in place."
     elif pod.template < view.template_min:

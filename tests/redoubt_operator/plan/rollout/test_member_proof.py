@@ -6,9 +6,11 @@ import pytest
 
 from redoubt_operator.model.actions import Handover
 from redoubt_operator.model.file_actions import SaveSnapshot
-from redoubt_operator.model.observation import Unknown
+from redoubt_operator.model.observation import Admission, Unknown
+from redoubt_operator.plan.prediction import predict
 from redoubt_operator.resource import quantity
 from redoubt_operator.resource.maxmemory import MIB
+from tests.redoubt_operator.created import pod_of
 from tests.redoubt_operator.judge import keys_of
 from tests.redoubt_operator.plan.rollout.test_wrong_commits import Namespace, limit
 
@@ -24,6 +26,20 @@ class Admitting(Namespace):
         super().__init__(**spec)
         self.default_limit_mib, self.snapshot_mib, self.is_older = None, 30, False
         self.saves, self.errors = {}, {}
+        self.admission, self.dry_runs = None, 0
+
+    def observe(self):
+        return replace(super().observe(), admission=self.admission)
+
+    def reconcile(self, prefix=None, *, loses_status=False):
+        wanted = super().reconcile(prefix, loses_status=loses_status)
+        self.admission = None
+        if wanted.dry_run is not None:
+            self.dry_runs += 1
+            pod = pod_of(wanted.dry_run, 0, self.now_s)
+            default = self.default_limit_mib and self.default_limit_mib * MIB
+            self.admission = Admission(pod.revision, pod.memory_limit_bytes or default)
+        return wanted
 
     def _create_pod(self, manifest):
         super()._create_pod(manifest)
@@ -112,14 +128,107 @@ def test_no_second_replica_is_given_up_for_a_member_without_room():
     assert [one.pod.memory_limit_bytes for one in world.hosts.values()].count(None) == 2
 
 
-def test_deleting_the_pod_resumes_the_update_after_the_limit_range_is_corrected():
-    world = halted_by_limit_range()
-    [small] = [one.pod.name for one in world.hosts.values() if one.pod.memory_limit_bytes]
-    assert f"delete Pod {small}" in world.stall()
-    world.default_limit_mib = 256
-    world.delete(small)
+def small_member(world):
+    [small] = [one for one in world.hosts.values() if one.pod.memory_limit_bytes == 170 * MIB]
+    return small
+
+
+def reasons(world):
+    return [one["reason"] for one in world.status.get("blockers", ())]
+
+
+@pytest.mark.parametrize("spec", [{}, {"update": {"surge": False}}, {"replicasPerShard": 0}])
+@pytest.mark.parametrize("limit_mib", [256, None])
+def test_the_update_resumes_after_the_limit_range_is_corrected(spec, limit_mib):
+    world = halted_by_limit_range(**spec)
+    before = world.uids()
+    world.default_limit_mib = limit_mib
     world.converge()
-    assert world.limits_mib() == {256}
+    assert {one.pod.memory_limit_bytes for one in world.hosts.values()} == {limit_mib and limit_mib * MIB}
+    assert (world.uids() & before, keys_of(world)) == (set(), 100)
+
+
+def test_a_small_member_stays_until_a_new_pod_would_have_enough_memory():
+    world = halted_by_limit_range()
+    before, world.default_limit_mib = world.uids(), 180
+    world.run(30)
+    assert (world.uids(), reasons(world)) == (before, ["RollHalted"])
+
+
+@pytest.mark.parametrize("spec", [{"update": {"surge": False}}, {"storage": {"size": "1Gi"}}])
+@pytest.mark.parametrize("down_for", [0, 5])
+def test_a_failover_to_the_small_member_does_not_resume_the_update(spec, down_for):
+    world = halted_by_limit_range(**spec)
+    before, first, small = world.uids(), world.master(0), small_member(world)
+    world.kill(first.pod.name, down_for)
+    while world.master(0) is not small:
+        world.run(1)
+    world.run(30)
+    assert (world.uids(), world.master(0), world.count(Handover)) == (before, first, 1)
+    assert reasons(world) == ["RollHalted"]
+
+
+def test_a_revert_reports_a_small_replica_until_the_limit_range_is_corrected():
+    world = halted_by_limit_range(update={"surge": False})
+    first = world.master(0)
+    world.edit(podTemplate={})
+    world.converge()
+    assert (reasons(world), world.condition("Stalled")) == (["MemberTooSmall"], "False")
+    world.default_limit_mib = 256
+    world.run(2)
+    world.converge()
+    assert (reasons(world), world.master(0)) == ([], first)
+    assert {one.pod.memory_limit_bytes for one in world.hosts.values()} == {None, 256 * MIB}
+
+
+def test_a_member_that_runs_out_of_memory_is_replaced_after_the_limit_range_is_corrected():
+    world = filled(1, 170, **UNLIMITED)
+    [replica] = [one for one in world.hosts.values() if one is not world.master(0)]
+    replica.pod = replace(replica.pod, container=replace(replica.pod.container, started_at_s=world.now_s))
+    world.kill(replica.pod.name, down_for=1_000, reason="OOMKilled")
+    world.run(10)
+    assert replica.pod.uid in world.uids()
+    world.default_limit_mib = 256
+    world.converge()
+    assert world.limits_mib() == {170, 256}
+
+
+@pytest.mark.parametrize(("keys", "spec"), [(50, UNLIMITED), (100, limit("170Mi"))])
+def test_no_dry_run_is_made_for_a_member_with_room_or_with_the_limit_of_the_spec(keys, spec):
+    assert filled(keys, 170, **spec).dry_runs == 0
+
+
+def test_the_revert_of_an_increase_is_not_halted_by_the_larger_members():
+    world = filled(100, replicasPerShard=2, **limit("170Mi"))
+    first = world.master(0)
+    world.edit(**limit("256Mi"), **RESTART)
+    while sum(one.pod.memory_limit_bytes == 256 * MIB for one in world.hosts.values()) < 2:
+        world.run(1)
+    world.edit(**limit("170Mi"), podTemplate={})
+    world.converge()
+    assert (world.limits_mib(), world.master(0)) == ({170}, first)
+
+
+def test_a_halt_is_predicted_only_if_a_larger_member_would_be_given_up():
+    def objection():
+        return predict(world.spec, world.origin, world.observe(), world.now_s).judge_limit(170 * MIB)
+
+    world = halted_by_limit_range(update={"surge": False})
+    assert "would halt" in objection()
+    world.edit(podTemplate={})
+    assert objection() == ""
+
+
+def test_a_failover_to_a_new_volume_does_not_end_its_trial():
+    world = filled(update={"surge": False})
+    first = world.master(0)
+    world.edit(storage={"size": "50Mi"})
+    while not any(one.pod.claim and one.server and one.server.synced for one in world.hosts.values()):
+        world.reconcile()
+        world.step()
+    world.kill(first.pod.name)
+    world.run(30)
+    assert NO_SPACE in world.stall() and first.pod.uid in world.uids()
 
 
 @pytest.mark.parametrize(

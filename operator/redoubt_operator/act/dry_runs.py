@@ -1,0 +1,51 @@
+"""Ask the API server how it would admit a new member, for plan/rollout/small_members.py.
+
+The state is in memory only. A new leader asks again after its first plan.
+"""
+
+from __future__ import annotations
+
+import logging
+import math
+from typing import Final
+
+from redoubt_operator.kube.client import Kube
+from redoubt_operator.kube.errors import ApiError
+from redoubt_operator.kube.resources import PODS
+from redoubt_operator.model.observation import Admission, Manifest
+from redoubt_operator.observe import projection
+
+log = logging.getLogger(__name__)
+
+# A halted update reconciles every second, and each dry run calls the namespace's webhooks.
+INTERVAL_S: Final = 4.0
+
+
+class DryRuns:
+    """The latest answer for one cluster."""
+
+    def __init__(self) -> None:
+        self.admission: Admission | None = None
+        self._asked_at_s = -math.inf
+
+    async def refresh(self, kube: Kube, pod: Manifest | None, now_s: float) -> None:
+        """Submit the Pod of `Plan.dry_run`, or forget the answer if the plan has no such Pod.
+
+        An error keeps the previous answer, because the replacement itself may have filled a quota.
+        """
+        if pod is None:
+            self.admission = None
+            return
+        if now_s - self._asked_at_s < INTERVAL_S:
+            return
+        self._asked_at_s = now_s
+        metadata = dict(pod["metadata"])
+        metadata["generateName"] = f"{metadata.pop('name')}-"  # The small member still has the name.
+        body, query = {**pod, "metadata": metadata}, [("dryRun", "All")]
+        try:
+            answer = await kube.request("POST", PODS, metadata["namespace"], query=query, body=body)
+        except ApiError as error:
+            log.debug("The dry run of a new member failed: %s", error)
+            return
+        admitted = projection.pod(answer)
+        self.admission = Admission(admitted.revision, admitted.memory_limit_bytes)

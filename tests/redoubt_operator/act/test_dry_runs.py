@@ -1,0 +1,31 @@
+"""The dry run of a new member is rate-limited, and survives an error of the API server."""
+
+from redoubt_operator.act.dry_runs import INTERVAL_S, DryRuns
+from redoubt_operator.kube.errors import ApiError
+from redoubt_operator.model.names import ANNOTATION_REVISION, CONTAINER
+from redoubt_operator.model.observation import Admission
+from tests.redoubt_operator.event_loops import run
+
+POD = {"metadata": {"name": "demo-0-1", "namespace": "shop", "annotations": {ANNOTATION_REVISION: "abc"}}}
+
+
+class Api:
+    """Admits each Pod with the next memory limit, or refuses the Pod for None."""
+
+    def __init__(self, *limits):
+        self.limits = list(limits)
+
+    async def request(self, method, resource, namespace, query, body):
+        assert (query, "name" in body["metadata"]) == ([("dryRun", "All")], False)
+        if (limit := self.limits.pop(0)) is None:
+            raise ApiError(403, "Forbidden", "exceeded quota: all")
+        containers = [{"name": CONTAINER, "resources": {"limits": {"memory": limit}}}]
+        return {"metadata": {**body["metadata"], "name": "x", "uid": "x"}, "spec": {"containers": containers}}
+
+
+def test_the_answer_lasts_until_the_next_answer_or_a_plan_without_a_dry_run():
+    api, dry_runs, answers = Api("1Ki", None, "2Ki"), DryRuns(), []
+    for pod, now_s in ((POD, 0), (POD, 1), (POD, INTERVAL_S), (POD, 2 * INTERVAL_S), (None, 2 * INTERVAL_S)):
+        run(dry_runs.refresh(api, pod, now_s))
+        answers.append(dry_runs.admission)
+    assert answers == [*[Admission("abc", 1024)] * 3, Admission("abc", 2048), None]
