@@ -183,6 +183,13 @@ class DevclusterFaults:
         self._filter(f"add rule ip {self._table} pods ip daddr {address} ip saddr != {node} drop")
         self._filter(f"add rule ip {self._table} pods ip saddr {address} ip daddr != {node} drop")
 
+    def block_port(self, port: int) -> None:
+        """Drop the packets to one TCP port of all Pods until `heal_network`, as a firewall would."""
+        _require(self, Fault.ISOLATE)
+        for node in self._cluster.read("/api/v1/nodes")["items"]:
+            pods = self._pod_range(node["metadata"]["name"])
+            self._filter(f"add rule ip {self._table} pods ip daddr {pods} tcp dport {port} drop")
+
     def slow(self, pod: str, bytes_per_s: int, namespace: str = "default") -> None:
         _require(self, Fault.SLOW)
         address = self._cluster.pod(pod, namespace)["status"]["podIP"]

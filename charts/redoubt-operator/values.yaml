@@ -92,6 +92,16 @@ dashboards:
   # For example, grafana_folder: Redoubt.
   annotations: {}
 
+# `helm test` runs `kubectl redoubt selftest`. Add --skip-tests if you apply the output of `helm template`.
+selftest:
+  enabled: true
+  # Namespace of the temporary cluster. Defaults to the first of watchNamespaces, or the release's namespace.
+  namespace: ""
+  # A RedoubtCluster spec whose settings the test uses.
+  spec: {}
+  # A step fails if it makes no progress for this time.
+  timeoutSeconds: 180
+
 # Additional labels for all objects, and for the operator Pods only.
 extraLabels: {}
 podLabels: {}

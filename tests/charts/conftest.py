@@ -29,6 +29,7 @@ def render(helm: str) -> Callable[..., list[Json]]:
 
     def rendered(chart: Path, release: str, namespace: str = SYSTEM, **values: Any) -> list[Json]:
         command = [helm, "template", release, str(chart), "--namespace", namespace, "--values", "-"]
+        command.append("--skip-tests")
         done = subprocess.run(command, input=json.dumps(values), capture_output=True, text=True)
         if done.returncode:
             raise ValueError(done.stderr)

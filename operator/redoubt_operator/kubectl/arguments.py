@@ -20,6 +20,7 @@ from redoubt_operator.kubectl.check.risks import RISKS
 from redoubt_operator.kubectl.operations import RESULT_TIMEOUT_S
 from redoubt_operator.kubectl.restart import RESTART_TIMEOUT_S
 from redoubt_operator.kubectl.rotation import DEFAULT
+from redoubt_operator.kubectl.selftest.limits import STEP_TIMEOUT_S
 from redoubt_operator.kubectl.top import SORT_KEYS
 from redoubt_operator.kubectl.top_users import USER_SORT_KEYS
 
@@ -33,6 +34,7 @@ VERBS: Final = {
     "connect": "Run redoubt-cli against a cluster",
     "report": "Collect diagnostics for a bug report",
     "check": "Check a cluster or a manifest for errors and risks",
+    "selftest": "Test failover, updates and backups with a temporary cluster",
     "pause": "Stop the operator from changing a cluster",
     "resume": "Resume the reconciliation of a paused cluster",
     "restart": "Replace all Pods in a rolling update",
@@ -71,6 +73,13 @@ DETAILS: Final = {
             "command changes nothing."
         ),
         ("demo", "-f demo.yaml", "-f clusters/ --offline --strict --ignore tls"),
+    ),
+    "selftest": (
+        (
+            "The command writes from a Pod, and prints the write pause and the lost writes of each step. It "
+            "changes no existing object, and removes its cluster at the end, also after Ctrl-C."
+        ),
+        ("-n shop", "-n shop -f demo.yaml -o json"),
     ),
     "pause": ("The pause also lasts if Flux or Helm manages the cluster.", ("demo",)),
     "resume": ("The command waits until the operator confirms.", ("demo",)),
@@ -207,6 +216,8 @@ def _add_arguments(verb: str, added: argparse.ArgumentParser) -> None:
         add("name", metavar="CLUSTER", nargs="?", help="name of a running RedoubtCluster")
     elif verb == "console":
         add("name", metavar="CLUSTER", nargs="?", help="name of the RedoubtCluster to show first")
+    elif verb == "selftest":
+        added.set_defaults(name=None)
     else:
         add("name", metavar="CLUSTER", help="name of the RedoubtCluster")
     _add_own(verb, added)
@@ -252,6 +263,8 @@ def _add_own(verb: str, added: argparse.ArgumentParser) -> None:
             _add_waiting(added, "the operator has not confirmed", RESULT_TIMEOUT_S)
         case "check":
             _add_check(added)
+        case "selftest":
+            _add_selftest(added)
         case "events":
             add("-w", "--watch", action="store_true", help="keep printing new Events")
         case "report":
@@ -271,6 +284,17 @@ def _add_check(added: argparse.ArgumentParser) -> None:
     add("--strict", action="store_true", help="exit with status 1 for a risk, and not only for an error")
     risks, about = [one.name for one in RISKS], "accept the risk with this name. Can be repeated"
     add("--ignore", action="append", default=[], choices=risks, metavar="RISK", help=about)
+
+
+def _add_selftest(added: argparse.ArgumentParser) -> None:
+    add = added.add_argument
+    about = "take the settings from the RedoubtCluster in this file, or - for standard input"
+    add("-f", "--filename", dest="file", metavar="FILE", help=about)
+    about = "StorageClass of the volumes (default: that of the manifest, or the default class)"
+    add("--storage-class", metavar="NAME", help=about)
+    add("-o", "--output", choices=["json"], help="print the results as JSON")
+    about = f"fail a step that makes no progress for this time (default: {STEP_TIMEOUT_S:g})"
+    add("--timeout", type=_seconds, default=STEP_TIMEOUT_S, metavar="SECONDS", help=about)
 
 
 def _add_memory(added: argparse.ArgumentParser) -> None:

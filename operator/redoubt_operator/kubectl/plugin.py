@@ -96,6 +96,8 @@ async def _run(options: argparse.Namespace) -> list[str]:
             await _show_top(connection.kube, "" if options.all_namespaces else namespace, options, console)
         elif options.verb == "memory":
             await show_memory(connection.kube, namespace, options, console)
+        elif options.verb == "selftest":
+            await _selftest(connection.kube, namespace, options)
         elif options.verb == "console":
             place = f"#{namespace}/{options.name}" if options.name else ""
             await show_console(connection.kube, kubectl(options), options.operator_namespace, place, console)
@@ -126,6 +128,16 @@ async def _run(options: argparse.Namespace) -> list[str]:
     finally:
         await connection.kube.close()
     return []
+
+
+async def _selftest(kube: Kube, namespace: str, options: argparse.Namespace) -> None:
+    # The schema and the Pod builders are slow to import.
+    from redoubt_operator.kubectl.selftest.command import selftest
+    from redoubt_operator.kubectl.selftest.temporary_spec import read_own_spec, temporary_spec
+
+    own = None if options.file is None else read_own_spec(options.file)
+    spec = temporary_spec(own, options.storage_class)
+    await selftest(kube, namespace, spec, options.timeout, is_json=bool(options.output))
 
 
 async def _warn_if_stale(kube: Kube, options: argparse.Namespace) -> None:
