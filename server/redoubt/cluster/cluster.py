@@ -32,6 +32,7 @@ from redoubt.cluster.managed.notifications import Notifications
 from redoubt.cluster.managed.role import ManagedRole
 from redoubt.cluster.migration.context import MigrationContext
 from redoubt.cluster.migration.manager import Migrations
+from redoubt.cluster.migration.open_slots import OpenSlots
 from redoubt.cluster.model import nodes_conf
 from redoubt.cluster.model.nodes import MASTER, MYSELF, NOFAILOVER, ClusterNode, new_id
 from redoubt.cluster.model.ports import own_bus_port, own_ports
@@ -132,6 +133,7 @@ class Cluster(ClusterRouter):
             self.manual_failover,
         )
         self.migrations = Migrations(self._migration_context(sweeper))
+        self.open_slots = OpenSlots(state, self.topology, self.file)
         self.health = SickMaster(self.manual_failover, self.migrations, self.notifications)
         self._routed = (-1, False, False)
         self._ticked_ms = now_ms
@@ -401,6 +403,8 @@ class Cluster(ClusterRouter):
             # An election is for one master's slots. Its epoch must not be reused for another master.
             self.election.stop()
             self._was_synced = False
+            if self.topology.myself.is_master:
+                self.open_slots.inherit()  # before the new master sweeps the slots of other shards
             self.migrations.role_changed(now_ms)
             self.voter.role_changed(now_ms)
             if self.topology.myself.is_replica:
@@ -409,6 +413,8 @@ class Cluster(ClusterRouter):
             self.gossip.announce(now_ms)
         if self.role.is_assigned:
             self.gate.arm(now_ms)
+            if self.topology.myself.is_master and not self.is_stream_frozen():
+                self.open_slots.update()
         if self.synchronous.is_used():
             self.synchronous.settle(now_ms)
         if self.state.sites.is_active:
@@ -473,8 +479,7 @@ class Cluster(ClusterRouter):
         self.state.search.forget()
         self.synchronous.leave()
         self.migrations.reset(now_ms)
-        topology.migrating.clear()
-        topology.importing.clear()
+        self.open_slots.forget()
         topology.set_owners(ALL_SLOTS, None)
         topology.set_voters([], 0)
         topology.witnesses = Witnesses(0, [], [])
@@ -501,6 +506,7 @@ class Cluster(ClusterRouter):
             self.state.replication.feed(0, [b"FLUSHALL"])
         self.synchronous.leave()
         self.migrations.reset(now_ms)
+        self.open_slots.forget()
         self.roles.start_new_shard()
         self.settle(now_ms)
 

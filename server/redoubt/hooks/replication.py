@@ -101,6 +101,13 @@ class ReplicationHook:
     def slots_changed(self, ranges: str, is_complete: bool) -> None:
         """Notify archivers whether this shard has all keys of these slots from the current offset on."""
 
+    def open_slots(self) -> str:
+        """Return the open slots that were last put into the stream, by this server or by its master."""
+        return ""
+
+    def put_open_slots(self, text: str) -> None:
+        """Replicate the open slots (`cluster/migration/open_slots.py`)."""
+
     def writes_ended(self) -> None:
         """Notify archivers that the stream is complete, because the server is shutting down."""
 

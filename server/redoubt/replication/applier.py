@@ -20,9 +20,9 @@ from redoubt.persist.replay.errors import describe_failure, is_harmless
 from redoubt.persist.replay.markers import (
     SPECIAL,
     announced_epoch,
+    carried_field,
     catalog_records,
     is_timestamp,
-    site_field,
 )
 from redoubt.persist.replay.transaction import OpenTransaction
 from redoubt.replication.popularity import apply_popularity, is_popularity
@@ -200,8 +200,8 @@ class Applier:
             self.replica.replication.data_epoch = epoch
         elif is_timestamp(ping):
             self.replica.stream.timestamps.enable(self.state.now_ms)
-        elif name := site_field(ping):
-            self.replica.stream.take_site_fields({name: ping[1][len(name) + 1 :]})
+        elif name := carried_field(ping):
+            self.replica.stream.take_fields({name: ping[1][len(name) + 1 :]})
 
     def _run_transaction(self, transaction: OpenTransaction) -> None:
         self._transaction = None

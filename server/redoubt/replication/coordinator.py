@@ -22,7 +22,7 @@ from redoubt.data.keyspace.database import Keyspace
 from redoubt.hooks.replication import ChangeListener, ReplicationHook
 from redoubt.interfaces import Link
 from redoubt.persist.replay.errors import OUT_OF_SYNC_FIELD
-from redoubt.persist.replay.markers import SITE_FIELD, TIMESTAMPS_FIELD, UPSTREAM_FIELD
+from redoubt.persist.replay.markers import OPEN_SLOTS_FIELD, SITE_FIELD, TIMESTAMPS_FIELD, UPSTREAM_FIELD
 from redoubt.persist.replay.origin import origin_in
 from redoubt.replication.diverged import PROMOTION
 from redoubt.replication.failover import Failover
@@ -94,6 +94,12 @@ class Replication(ReplicationHook):
 
     def slots_changed(self, ranges: str, is_complete: bool) -> None:
         self.stream.slots_changed(ranges, is_complete)
+
+    def open_slots(self) -> str:
+        return self.stream.fields.get(OPEN_SLOTS_FIELD, b"").decode("latin-1")
+
+    def put_open_slots(self, text: str) -> None:
+        self.stream.put_field(OPEN_SLOTS_FIELD, text.encode())
 
     def request_acks(self) -> None:
         self.stream.request_acks()
@@ -407,9 +413,9 @@ class Replication(ReplicationHook):
             self.stream.timestamps.enable(now_ms)
         replid = fields.get(b"repl-id", b"").decode("latin-1")
         offset = int(fields.get(b"repl-offset", b"-1"))
-        self.stream.replace_site_fields(fields)
+        self.stream.replace_fields(fields)
         if OUT_OF_SYNC_FIELD in fields or self.out_of_sync or len(replid) != 40 or offset < 0:
-            self.stream.site_fields.pop(UPSTREAM_FIELD, None)
+            self.stream.fields.pop(UPSTREAM_FIELD, None)
         if OUT_OF_SYNC_FIELD in fields or self.out_of_sync:
             replid = self.stream.new_replid()
             note_marked_files(self.master)
@@ -444,7 +450,8 @@ class Replication(ReplicationHook):
             self._is_popularity_due = True
             self._free_idle_backlog(now_ms)
             self.stream.timestamps.expire(now_ms)
-            if self.stream.site_fields and not self.state.sites.is_active:
+            has_site = SITE_FIELD in self.stream.fields or UPSTREAM_FIELD in self.stream.fields
+            if has_site and not self.state.sites.is_active:
                 self._erase_site_fields()
         refresh_gates(self.master)
 
@@ -499,8 +506,8 @@ class Replication(ReplicationHook):
         """Forget the data's place in a group of sites, which this master's own writes make untrue."""
         cluster = self.state.cluster
         if not (self.state.gates & GATES_FROZEN or (cluster is not None and cluster.is_stream_frozen())):
-            self.stream.put_site_field(UPSTREAM_FIELD, b"")
-            self.stream.put_site_field(SITE_FIELD, b"")
+            self.stream.put_field(UPSTREAM_FIELD, b"")
+            self.stream.put_field(SITE_FIELD, b"")
 
     def _free_idle_backlog(self, now_ms: int) -> None:
         """Free the backlog after repl-backlog-ttl without replicas. Uncounted writes then need a new ID."""

@@ -32,7 +32,7 @@ def lose_sync(master: Master, reason: str) -> None:
     master.replication.out_of_sync = reason
     master.replication.is_synced = False
     master.stream.forget_replids()
-    master.stream.site_fields.pop(UPSTREAM_FIELD, None)
+    master.stream.fields.pop(UPSTREAM_FIELD, None)
     master.disconnect_all()
     master.state.log.append(b"")  # writes the AOF annotation with the new ID and the mark
 

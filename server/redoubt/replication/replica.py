@@ -153,7 +153,7 @@ class Replica:
         self.stream.backlog = None
         self.replication.data_epoch = 0
         self.stream.is_new = True
-        self.stream.replace_site_fields({})
+        self.stream.replace_fields({})
 
     def adopt(self, replid: str, offset: int, fields: dict[bytes, bytes]) -> None:
         """Adopt the replication ID, offset and auxiliary fields of the snapshot that was just installed."""
@@ -170,7 +170,7 @@ class Replica:
         self.replication.origin = origin_in(fields)
         self.stream.backlog = Backlog(self.state.config.repl_backlog_size, offset)
         self.stream.is_new = False
-        self.stream.replace_site_fields(fields)
+        self.stream.replace_fields(fields)
         self.stream.timestamps.note_write(self.state.now_ms)
         if TIMESTAMPS_FIELD in fields:
             self.stream.timestamps.enable(self.state.now_ms)

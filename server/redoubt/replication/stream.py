@@ -22,13 +22,13 @@ from redoubt.hooks.replication import ChangeListener, ReplicationHook
 from redoubt.persist.replay.errors import OUT_OF_SYNC_FIELD
 from redoubt.persist.replay.markers import (
     ANCESTORS_FIELD,
+    CARRIED_FIELDS,
     SITE_FIELD,
-    SITE_FIELDS,
     TIMESTAMPS_FIELD,
     UPSTREAM_FIELD,
     WRITTEN_FIELD,
     epoch_ping,
-    site_ping,
+    field_ping,
     slots_ping,
     time_ping,
 )
@@ -79,8 +79,8 @@ class ReplicationStream:
         self.is_new = True
         # Slot migrations that receive each write.
         self.watchers: list[ChangeListener] = []
-        # The data's place in a group of sites, by the names in SITE_FIELDS.
-        self.site_fields: dict[bytes, bytes] = {}
+        # The state that travels with the data, by the names in CARRIED_FIELDS.
+        self.fields: dict[bytes, bytes] = {}
         self.ancestors = History([])
         # No write ends after this offset. A master does not count its own expiries and evictions.
         self.written_offset = 0
@@ -222,33 +222,33 @@ class ReplicationStream:
             self.stamp()
             self.append(slots_ping(self.replication.offset, ranges, is_complete))
 
-    def put_site_field(self, name: bytes, value: bytes) -> None:
-        """Set a site field here and on the replicas. An empty value removes the field."""
-        self._set_site_field(name, value)
+    def put_field(self, name: bytes, value: bytes) -> None:
+        """Set a carried field here and on the replicas. An empty value removes the field."""
+        self._set_field(name, value)
         if self.replication.is_feeding:
-            self.append(site_ping(name, value))
+            self.append(field_ping(name, value))
 
-    def take_site_fields(self, fields: dict[bytes, bytes]) -> None:
-        """Set the site fields that the files or this replica's master have."""
-        for name in SITE_FIELDS:
+    def take_fields(self, fields: dict[bytes, bytes]) -> None:
+        """Set the carried fields that the files or this replica's master have."""
+        for name in CARRIED_FIELDS:
             if name in fields:
-                self._set_site_field(name, fields[name])
+                self._set_field(name, fields[name])
         if SITE_FIELD in fields:
             self.state.sites.record_changed()
 
-    def replace_site_fields(self, fields: dict[bytes, bytes]) -> None:
-        """Take the site fields of another dataset."""
-        self.take_site_fields({name: fields.get(name, b"") for name in SITE_FIELDS})
+    def replace_fields(self, fields: dict[bytes, bytes]) -> None:
+        """Take the carried fields of another dataset."""
+        self.take_fields({name: fields.get(name, b"") for name in CARRIED_FIELDS})
 
-    def _set_site_field(self, name: bytes, value: bytes) -> None:
+    def _set_field(self, name: bytes, value: bytes) -> None:
         if value:
-            self.site_fields[name] = value
+            self.fields[name] = value
         else:
-            self.site_fields.pop(name, None)
+            self.fields.pop(name, None)
 
     def upstream_position(self) -> Position | None:
         """Return the position of this dataset in the primary site's stream, if it has one."""
-        return position_at(self.site_fields.get(UPSTREAM_FIELD, b""), self.replication.offset, self.database)
+        return position_at(self.fields.get(UPSTREAM_FIELD, b""), self.replication.offset, self.database)
 
     def append_upstream(self, run: list[bytes], database: int, end: Position) -> None:
         """Append bytes of the primary site's stream, which begin in `database` and lead to `end`."""
@@ -257,7 +257,7 @@ class ReplicationStream:
         if run and database != self._selected:
             self._select(database)
         size = sum([len(chunk) for chunk in run])
-        self.put_site_field(UPSTREAM_FIELD, end.marker(size, self.replication.offset))
+        self.put_field(UPSTREAM_FIELD, end.marker(size, self.replication.offset))
         self._append_pieces(run)
         if run:
             self.database = self._selected = end.database
@@ -322,7 +322,7 @@ class ReplicationStream:
         self.replication.is_feeding = True
         # The rest of a run from the primary site will not come, and later bytes must not count as that rest.
         position = self.upstream_position()
-        if position is not None and missing_bytes(self.site_fields[UPSTREAM_FIELD], self.replication.offset):
+        if position is not None and missing_bytes(self.fields[UPSTREAM_FIELD], self.replication.offset):
             self.append_upstream([], 0, position)
 
     def forget_replids(self) -> None:
@@ -367,4 +367,4 @@ class ReplicationStream:
             fields.append((RENAMES_FIELD, encode_renames()))
         if self.replication.synchronous.is_on and self.state.cluster is not None:
             fields += self.state.cluster.dump_fields()
-        return fields + list(self.site_fields.items())
+        return fields + list(self.fields.items())

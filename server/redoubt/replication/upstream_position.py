@@ -13,7 +13,7 @@ truncated AOF, therefore know their exact position without any work for each com
 
 from __future__ import annotations
 
-from redoubt.persist.replay.markers import UPSTREAM_FIELD, site_ping
+from redoubt.persist.replay.markers import UPSTREAM_FIELD, field_ping
 from redoubt.replication.history import Point
 
 
@@ -53,5 +53,5 @@ def missing_bytes(marker: bytes, own_offset: int) -> int:
     if not marker:
         return 0
     words = marker.split(b":")
-    run_end = int(words[5]) + len(site_ping(UPSTREAM_FIELD, marker)) + int(words[4])
+    run_end = int(words[5]) + len(field_ping(UPSTREAM_FIELD, marker)) + int(words[4])
     return max(0, run_end - own_offset)

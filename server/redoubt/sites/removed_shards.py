@@ -66,6 +66,6 @@ def drop_dataset(site: Site) -> None:
     log.warning("Dropping the keys of shard %d, which the primary site has removed", site.shard())
     parser = RequestParser(state.config.stored_bulk_len)
     session = Session(state, 0, parser, "primary site", "", is_master_link=True)
-    site.stream.put_site_field(UPSTREAM_FIELD, b"")  # If the shard returns, it needs a full sync.
+    site.stream.put_field(UPSTREAM_FIELD, b"")  # If the shard returns, it needs a full sync.
     state.dispatcher.execute(session, with_original_name([b"FLUSHALL", b"ASYNC"]))
     site.write(replace(record, slots=0))

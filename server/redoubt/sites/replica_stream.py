@@ -10,7 +10,7 @@ from collections import deque
 from typing import Final
 
 from redoubt.cluster.slots import format_ranges, ranges_of
-from redoubt.persist.replay.markers import SITE_FIELD, site_field
+from redoubt.persist.replay.markers import SITE_FIELD, carried_field
 from redoubt.replication.applier import Applier
 from redoubt.replication.history import History
 from redoubt.replication.upstream_position import Position
@@ -90,7 +90,7 @@ class ReplicaStream:
 
     def _pass(self, argv: list[bytes]) -> None:
         """Skip a command about the primary's cluster, unless it is a record that must wait."""
-        if site_field(argv) == SITE_FIELD:
+        if carried_field(argv) == SITE_FIELD:
             # A primary that leaves the group erases its record.
             record = decode(Record, argv[1][len(SITE_FIELD) + 1 :])
             if (orphaned := self.slots.orphaned_by(record)) and not self.slots.have_recipients_passed(record):

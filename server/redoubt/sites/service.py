@@ -288,8 +288,8 @@ class Sites(SitesHook):
         self.upstream.stop()
         if site.is_master:
             site.cluster.migrations.end_inherited_imports(self.state.now_ms)
-            site.stream.put_site_field(UPSTREAM_FIELD, b"")
-            site.stream.put_site_field(SITE_FIELD, b"")
+            site.stream.put_field(UPSTREAM_FIELD, b"")
+            site.stream.put_field(SITE_FIELD, b"")
         self.downstream.disconnect()
         site.adopt(None)
         self.follow_config()

@@ -84,7 +84,7 @@ class Site:
     @property
     def record(self) -> Record | None:
         """Return the record of this node's data."""
-        data = self.stream.site_fields.get(SITE_FIELD, b"")
+        data = self.stream.fields.get(SITE_FIELD, b"")
         if data is not self._record_bytes:
             self._record_bytes, self._record = data, _decoded_record(data)
         return self._record
@@ -190,7 +190,7 @@ class Site:
     def write(self, record: Record) -> None:
         """Store a record with the data, and ask the replicas to acknowledge it."""
         self.stream.ensure_backlog()
-        self.stream.put_site_field(SITE_FIELD, encode(record))
+        self.stream.put_field(SITE_FIELD, encode(record))
         self.await_replicas()
         self.refresh()
 

@@ -271,7 +271,7 @@ class Transitions:
         if record is not None and record.term.primary != site.name and not myself.slots & ~record.slots:
             inherited_ms = self.upstream.complete_ms()
         site.stream.ensure_backlog()
-        site.stream.put_site_field(UPSTREAM_FIELD, b"")
+        site.stream.put_field(UPSTREAM_FIELD, b"")
         # A site that has applied the same seal has the same data, and continues here without a full sync.
         origin = None
         if record is not None and record.seal:

@@ -376,7 +376,7 @@ class Upstream(LinkOwner):
     def _lose_position(self, failure: str) -> None:
         """Require a full sync. The replicas copy this master, because it may have half of a transaction."""
         self.site.replication.master.disconnect_all()
-        self.site.stream.put_site_field(UPSTREAM_FIELD, b"")
+        self.site.stream.put_field(UPSTREAM_FIELD, b"")
         self.site.stream.restart_backlog()
         self.state.log.mark_outdated()
         self._fail_with_backoff(f"a command of the primary site failed, so a full sync follows: {failure}")

@@ -195,10 +195,11 @@ class SlotClaims:
         return None
 
     def _winnable(self, claimant: ClusterNode, epoch: int, claimed: int) -> int:
-        """Return the claimed slots that the claim wins. Slots that this node is importing are exempt."""
+        """Return the claimed slots that the claim wins. Only its source wins a slot that is IMPORTING."""
         won = claimed & ~claimant.slots if claimant.slots else claimed
-        for slot in self.topology.importing:
-            won &= ~(1 << slot)
+        for slot, source in self.topology.importing.items():
+            if source is not claimant:
+                won &= ~(1 << slot)
         for node in self.topology.owners_of(won):
             won &= ~held_since(node, epoch)
         return won

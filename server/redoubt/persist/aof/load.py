@@ -38,14 +38,14 @@ from redoubt.persist.replay.errors import (
 )
 from redoubt.persist.replay.markers import (
     ANCESTORS_FIELD,
-    SITE_FIELDS,
+    CARRIED_FIELDS,
     SPECIAL,
     TIMESTAMPS_FIELD,
     WRITTEN_FIELD,
     announced_epoch,
+    carried_field,
     catalog_records,
     is_timestamp,
-    site_field,
 )
 from redoubt.persist.replay.origin import origin_in
 from redoubt.persist.replay.transaction import OpenTransaction
@@ -302,18 +302,18 @@ class AofLoader(FileJob):
             return
         fields = read_position(line)
         if fields is not None:
-            kept = (*SITE_FIELDS, WRITTEN_FIELD)
+            kept = (*CARRIED_FIELDS, WRITTEN_FIELD)
             self._fields = fields | {name: self._fields[name] for name in kept if name in self._fields}
             self._offset = int(fields.get(b"repl-offset", b"-1"))
 
     def take_ping(self, ping: list[bytes]) -> None:
-        """Record what a PING announces: the config epoch of later writes, timestamps or a site field."""
+        """Record what a PING announces: the config epoch of later writes, timestamps or a carried field."""
         epoch = announced_epoch(ping)
         if epoch >= 0:
             self._fields[b"redoubt-epoch"] = b"%d" % epoch
         elif is_timestamp(ping):
             self._fields[TIMESTAMPS_FIELD] = b"1"
-        elif name := site_field(ping):
+        elif name := carried_field(ping):
             self._fields[name] = ping[1][len(name) + 1 :]
 
     def count(self, size_bytes: int, is_in_transaction: bool) -> None:

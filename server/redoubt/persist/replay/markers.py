@@ -12,8 +12,12 @@ byte search and distinguish it from the same bytes inside a value:
 `PING redoubt-search:<records>` carries changes of the search catalog. A server without search would discard
 an unknown command together with its transaction, but ignores a PING.
 
-`PING redoubt-site:<record>` and `PING redoubt-upstream:<marker>` each set the auxiliary RDB field of the same
-name. See `redoubt.sites.messages` and `redoubt.replication.upstream_position`.
+A carried field is state that travels with the data. `PING <name>:<value>` sets the auxiliary RDB field of
+that name:
+
+    redoubt-site          see `redoubt.sites.messages`
+    redoubt-upstream      see `redoubt.replication.upstream_position`
+    redoubt-open-slots    see `redoubt.cluster.migration.open_slots`
 """
 
 from __future__ import annotations
@@ -39,18 +43,19 @@ ANCESTORS_FIELD: Final = b"redoubt-ancestors"
 WRITTEN_FIELD: Final = b"redoubt-written"
 SITE_FIELD: Final = b"redoubt-site"
 UPSTREAM_FIELD: Final = b"redoubt-upstream"
-SITE_FIELDS: Final = (SITE_FIELD, UPSTREAM_FIELD)
+OPEN_SLOTS_FIELD: Final = b"redoubt-open-slots"
+CARRIED_FIELDS: Final = (SITE_FIELD, UPSTREAM_FIELD, OPEN_SLOTS_FIELD)
 
 
-def site_ping(name: bytes, value: bytes) -> bytes:
-    """Return the PING that sets one of SITE_FIELDS. An empty value removes the field."""
+def field_ping(name: bytes, value: bytes) -> bytes:
+    """Return the PING that sets one of CARRIED_FIELDS. An empty value removes the field."""
     return encode_command([b"PING", name + b":" + value])
 
 
-def site_field(ping: list[bytes]) -> bytes:
+def carried_field(ping: list[bytes]) -> bytes:
     """Return the name of the field that a PING sets, or an empty string."""
     name = ping[1].partition(b":")[0] if len(ping) > 1 else b""
-    return name if name in SITE_FIELDS else b""
+    return name if name in CARRIED_FIELDS else b""
 
 
 def catalog_ping(records: bytes) -> list[bytes]:
