@@ -66,11 +66,16 @@ class Notifications:
         return ",".join([f"{node.node_id}:{now_ms - node.ping_sent_ms}" for node in nodes])
 
     def _unanswered_nodes(self, now_ms: int) -> list[ClusterNode]:
-        """Return the overdue peers, except those whose kernels keep proving an exit."""
+        """Return the overdue peers.
+
+        A peer that refuses connections has usually exited, which Kubernetes soon confirms. Such a peer counts
+        only after the node timeout, because a dead proxy of a service mesh refuses connections too.
+        """
+        timeout_ms = self.state.config.cluster_node_timeout
         return [
             node
             for node in self.watchlist.watched
             if node.ping_sent_ms
-            and now_ms - max(node.ping_sent_ms, node.exited_ms) >= RENEW_MS
+            and now_ms - node.ping_sent_ms >= (timeout_ms if now_ms - node.exited_ms < RENEW_MS else RENEW_MS)
             and node.is_known
         ]
