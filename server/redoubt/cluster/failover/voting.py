@@ -94,7 +94,9 @@ class Voter:
         if self._is_repeat(candidate, message):
             self._send(candidate, now_ms)
             return
-        if not master.is_failed and not message.mflags & messages.FORCE_ACK:
+        # No FAIL message reaches the closed port of a yielding voter, so its own evidence must do.
+        has_failed = master.is_failed or (self.topology.myself.is_failed and master.is_refusing)
+        if not has_failed and not message.mflags & messages.FORCE_ACK:
             self.refusal = "the candidate's master has not failed"
             self._pending[master.node_id] = PendingRequest(candidate.node_id, message, now_ms)
             return
