@@ -104,6 +104,10 @@ class QuorumHook:
         """Return the settings that the stored roster imposes, or ASYNCHRONOUS without a roster."""
         raise AssertionError
 
+    def are_missing_only_slow(self) -> bool:
+        """Return whether this master waits only for replicas that are connected and answer PINGs."""
+        return False
+
     def reason(self) -> str:
         """Return the code for `blocker`."""
         raise AssertionError

@@ -278,13 +278,19 @@ class Synchronous(SynchronousHook):
             blocker = "this server is loading its dataset"
         self._read_blocker = blocker or (BUFFER_FULL if self.commits.is_full() else "")
         self._write_blocker = self._read_blocker or self._check_count()
-        is_refusing = bool(self._write_blocker) and state.now_ms - self._blocked_ms >= WAIT_MS_MAX
+        is_refusing = bool(self._write_blocker) and state.now_ms - self._blocked_ms >= self._wait_ms_max()
         if is_refusing and not self._is_refusing:
             log.warning("Synchronous replication is blocked: %s", self._write_blocker)
         self._is_refusing = is_refusing
         if before != (self._read_blocker, self._write_blocker, is_refusing):
             state.set_gate(GATE_NO_QUORUM, bool(self._write_blocker))
             pauses.retry_postponed(state)
+
+    def _wait_ms_max(self) -> int:
+        """Return how long commands wait. A replica that is applying a slow write is no fault."""
+        quorum = self.replication.quorum
+        is_slow = quorum is not None and not self._is_refusing and quorum.are_missing_only_slow()
+        return max(WAIT_MS_MAX, self.state.config.synchronous_timeout) if is_slow else WAIT_MS_MAX
 
     def _check_count(self) -> str:
         """Update `is_degraded`. Return why too few replicas block writes, or ""."""

@@ -170,6 +170,13 @@ class SynchronousShard(QuorumHook):
             return self.leader.blocker()
         return self.takeover.blocker or ("" if self.state.replication.is_replica else NO_TERM)
 
+    def are_missing_only_slow(self) -> bool:
+        missing = [] if self.leader is None else self.leader.missing()
+        offsets, nodes = self.state.replication.synchronous.offsets, self.topology.nodes
+        return bool(missing) and all(
+            name in offsets and name in nodes and not nodes[name].is_suspected for name in missing
+        )
+
     def reason(self) -> str:
         if self.leader is not None:
             return REPLICAS if self.leader.blocker() else NOT_BLOCKED
