@@ -150,6 +150,9 @@ class Upstream(LinkOwner):
             self._fail(Reason.UNREACHABLE, f"site {self._source_site} has sent nothing for {limit_ms} ms")
         elif now_ms - self._sent_ms >= ACKNOWLEDGE_MS:
             self._acknowledge()
+        is_waiting = self.stream is not None and self.stream.awaited is not None
+        if is_waiting and self._call is None and now_ms >= self._retry_ms:
+            self._ask(self._check_ended)
 
     def _load_slice(self) -> Backlog:
         """Load buffered input of a full sync. The next tick wakes the job again after a wait for memory."""
@@ -192,10 +195,31 @@ class Upstream(LinkOwner):
         if site.shard() < 0:
             site.report(Reason.MISCONFIGURED, "site-shard is not set, and this cluster has several shards")
         elif self.safeguards.permits_attempt(now_ms):
-            hello = Hello(site.name, self._source_site, site.term, site.shard(), site.config.site_compression)
-            self._call = Call(site, hello, self._call_ended)
-            self._attempts += 1
-            self._call.begin(self._attempts)
+            self._ask(self._call_ended)
+
+    def _ask(self, on_end: Callable[[Call, Answer | Problem], None]) -> None:
+        site = self.site
+        hello = Hello(site.name, self._source_site, site.term, site.shard(), site.config.site_compression)
+        self._call = Call(site, hello, on_end)
+        self._attempts += 1
+        self._call.begin(self._attempts)
+
+    def _check_ended(self, call: Call, outcome: Answer | Problem) -> None:
+        """Stop waiting for a shard that the primary site has removed again.
+
+        The held stream cannot tell that. A second connection asks, because the primary keeps the unread
+        stream only for an open link.
+        """
+        self._call, self._retry_ms = None, self.state.now_ms + RETRY_MS_MAX
+        if isinstance(outcome, Problem):
+            return
+        self.state.close(call.link)
+        awaited = None if self.stream is None else self.stream.awaited
+        if awaited is not None and self.slots.have_returned(awaited, outcome):
+            log.info("Site %s has removed a shard that this site never copied", self._source_site)
+            self._skips_stream, self._retry_ms = True, self.state.now_ms
+            self._close()
+            self._on_change()
 
     def _call_ended(self, call: Call, outcome: Answer | Problem) -> None:
         self._call = None
@@ -365,10 +389,6 @@ class Upstream(LinkOwner):
         if stream.applier.failure:
             self._lose_position(stream.applier.failure)
         elif stream.is_sealed:
-            self._close()
-        elif stream.awaited is not None and self.slots.have_returned(stream.awaited, self._answer):
-            log.info("Site %s has removed a shard that this site never copied", self._source_site)
-            self._skips_stream = True
             self._close()
         if self.site.record is not record or stream.is_held:
             self._on_change()
