@@ -66,6 +66,7 @@ class SlotSweeper:
         if owner is not None and owner.shard_id != self.topology.myself.shard_id:
             self.state.dispatcher.elements_changed -= count  # The dispatcher is about to add them.
             self.state.persistence.note_swept(count)
+            self.state.replication.sweeps_applied += 1
 
     def tick(self) -> None:
         """Delete one slice of keys."""
@@ -99,7 +100,10 @@ class SlotSweeper:
             return 0
         for key in keys:
             keyspace.delete(key)
-        if replication.is_feeding:
+        if replication.is_feeding and self.topology.myself.slots:
+            replication.feed_incidental(keyspace.database, [b"DEL", *keys])
+        elif replication.is_feeding:
+            # An emptied shard's last write must cover all that a standby applies (`sites/removed_shards.py`).
             replication.feed(keyspace.database, [b"DEL", *keys])
         self.keys_removed += len(keys)
         self.state.persistence.note_swept(len(keys))

@@ -50,6 +50,8 @@ class ReplicationHook:
         self.origin = 0
         # Writes must be fed, because a backlog exists. The hot path tests only this flag.
         self.is_feeding = False
+        # The replicated deletions of keys that another shard now has. Their loss is no lost write.
+        self.sweeps_applied = 0
         # This server has accepted writes since its dataset last matched another server's.
         self.has_own_writes = True
         # The newest diverged file, or "".
@@ -72,7 +74,7 @@ class ReplicationHook:
         raise AssertionError
 
     def feed_incidental(self, database: int, argv: list[bytes]) -> None:
-        """Append an expiry, an eviction or a message. A dataset that lacks only those has lost no write."""
+        """Append a command whose loss is no lost write, such as an expiry, an eviction or a message."""
         self.feed(database, argv)
 
     def admit_newer(self, command: str, version: int, is_replayed: bool) -> None:

@@ -91,7 +91,7 @@ class Applier:
         parser = session.parser
         whole_bytes = self._applied_bytes
         applied: list[bytes] = []
-        start, commands, self.written_bytes = whole_bytes, session.commands_processed, 0
+        start, writes, self.written_bytes = whole_bytes, self._writes_applied(), 0
         self.state.dispatcher.long_work.begin()
         try:
             argv = self.held or parser.next()
@@ -117,8 +117,8 @@ class Applier:
                     break
                 if self._transaction is None:
                     whole_bytes = parser.consumed_bytes()
-                    if session.commands_processed != commands:
-                        commands = session.commands_processed
+                    before, writes = writes, self._writes_applied()
+                    if writes != before and not _is_about_cluster(argv):
                         self.written_bytes = whole_bytes - start
                 argv = parser.next()
         except ProtocolError as error:
@@ -128,6 +128,10 @@ class Applier:
         if self.written_bytes and not self.is_foreign:
             self.replica.stream.written_offset = self.replica.replication.offset + self.written_bytes
         return applied + self._take(whole_bytes) if applied else self._take(whole_bytes)
+
+    def _writes_applied(self) -> int:
+        """Count the commands, apart from deletions of keys that another shard now has."""
+        return self.session.commands_processed - self.replica.replication.sweeps_applied
 
     def can_run_without_room(self) -> bool:
         """Return whether more input could bring a deletion that can run, and is safe to buffer."""

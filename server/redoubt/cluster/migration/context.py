@@ -96,7 +96,7 @@ class MigrationContext:
         self.file.mark()
         replication = self.state.replication
         if replication.is_feeding:
-            replication.feed(0, [b"CLUSTER", b"SYNCSLOTS", b"EPOCH", b"%d" % epoch])
+            replication.feed_incidental(0, [b"CLUSTER", b"SYNCSLOTS", b"EPOCH", b"%d" % epoch])
             replication.request_acks()
         return epoch
 
@@ -115,6 +115,6 @@ class MigrationContext:
         replication = self.state.replication
         if not replication.is_replica and replication.is_feeding:
             word = b"success" if has_arrived else b"failed"
-            replication.feed(0, [b"CLUSTER", b"SYNCSLOTS", b"SETTLED", name.encode(), word])
+            replication.feed_incidental(0, [b"CLUSTER", b"SYNCSLOTS", b"SETTLED", name.encode(), word])
             if not has_arrived:
                 self.feed_slot_ownership(mask, True)

@@ -552,7 +552,7 @@ class Migrations(Coordinator):
         if replication.is_replica or not replication.is_feeding:
             return
         for grant in self.topology.grants.values():
-            replication.feed(0, grant_words(b"GRANTED", grant))
+            replication.feed_incidental(0, grant_words(b"GRANTED", grant))
 
     def _forget_takings(self, now_ms: int) -> None:
         """Drop a taking once a majority has answered a PING sent after this node's claim."""

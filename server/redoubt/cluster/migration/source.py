@@ -417,7 +417,7 @@ class Export(LinkOwner):
         grant = self._record()
         self.context.feed_slot_ownership(grant.mask, False)
         words = [grant.source_id.encode(), grant.target_id.encode(), b"%d" % grant.epoch]
-        replication.feed(
+        replication.feed_incidental(
             0, [b"CLUSTER", b"SYNCSLOTS", b"GRANTED", grant.name.encode(), *words, *range_words(grant.mask)]
         )
         self._intent_offset = replication.offset
