@@ -109,6 +109,20 @@ spec:
                     description: Bytes per second, such as `50Mi`.
                 description: Limits of the user on each server. The cluster's `spec.userPolicy` supplies
                   defaults and maximums. Above a rate, commands wait. Above `connections`, a login fails.
+              connectionKeys:
+                type: object
+                maxProperties: 16
+                additionalProperties:
+                  type: string
+                  maxLength: 200
+                  pattern: ^[^$]*([$][(](host|port|username|password|uri|ca[.]crt)[)][^$]*)+$
+                description: Additional keys of the user's Secret. Each value refers to the standard keys,
+                  as in `$(password)` or `$(uri)/1`.
+                x-kubernetes-validations:
+                - rule: self.all(key, !(key in ['host', 'port', 'username', 'password', 'uri', 'ca.crt'])
+                    && key.matches('^[-_a-zA-Z0-9][-._a-zA-Z0-9]{0,252}$'))
+                  message: expected a key of a Secret other than host, port, username, password, uri,
+                    ca.crt
             required:
             - clusterName
             - acl

@@ -27,3 +27,10 @@ def test_a_manifest_of_the_manual_is_safe_to_apply(place):
             assert path in fields and (
                 fields[path] >= value if type(value) is int else fields[path] == value
             ), path
+
+
+def test_every_replicated_example_is_standalone():
+    samples = [path.read_text() for path in (ROOT / "manifests/samples").rglob("*.yaml")]
+    replicated = [text for text in (*BLOCKS.values(), *samples) if "topology: Replicated" in text]
+    assert replicated
+    assert [text for text in replicated if "standalone: true" not in text] == []

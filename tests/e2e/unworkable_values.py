@@ -35,6 +35,7 @@ UNWORKABLE: dict[str, Any] = {
     "storage.className": "missing",
     "auth.secretName": "missing",
     "auth.secretKey": "missing",
+    "auth.connectionKeys": MALFORMED,
     "tls.certificateSecretName": "missing",
     "users.passwordSecretName": "missing",
     "users.acl": ["+missing"],

@@ -32,6 +32,7 @@ nav:
   - How-to guides:
       - Applications:
           - how-to/connect.md
+          - how-to/replace-chart-redis.md
           - how-to/external-access.md
           - how-to/semantic-search.md
           - how-to/migrate-from-redis.md

@@ -492,6 +492,12 @@ spec:
                     enum:
                     - Enabled
                     - Disabled
+                  connectionKeys:
+                    type: object
+                    maxProperties: 16
+                    additionalProperties:
+                      type: string
+                      maxLength: 200
                 x-kubernetes-validations:
                 - rule: '!has(self.secretKey) || self.secretKey == ''password'' || has(self.secretName)'
                   message: secretKey requires secretName, because the generated Secret uses the key password
@@ -3294,6 +3300,14 @@ spec:
                     description: Whether clients can authenticate as the `default` user. With `Disabled`,
                       clients must use an ACL user from `spec.users`. The operator and the members then
                       use dedicated ACL users with the `spec.auth` password. Defaults to `Enabled`.
+                  connectionKeys:
+                    type: object
+                    maxProperties: 16
+                    additionalProperties:
+                      type: string
+                      maxLength: 200
+                    description: Additional keys of the Secret `<cluster>-connection`. Each value refers
+                      to the standard keys, as in `$(password)` or `$(uri)/1`.
                 description: Password authentication and password rotation for the `default` user.
                 x-kubernetes-validations:
                 - rule: '!has(self.secretKey) || self.secretKey == ''password'' || has(self.secretName)'

@@ -10,4 +10,5 @@ spec:
   clusterName: shared
   clusterNamespace: default
   acl: ["~web:shop:*", "&web:orders", "+@all", "+info"]
+  connectionKeys: {REDIS_URL: $(uri)}  # An additional key of the Secret.
   limits: {connections: 200, commandsPerSecond: 20000, cpu: 250m, bandwidth: 50Mi}

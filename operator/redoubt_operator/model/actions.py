@@ -82,6 +82,7 @@ class PublishConnection:
     resource_version: str
     because: str
     shard: int | None = None
+    old_keys: tuple[str, ...] = ()  # The additional keys that the Secret has now.
 
 
 @dataclass(frozen=True, slots=True)

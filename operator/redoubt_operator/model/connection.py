@@ -11,6 +11,7 @@ from urllib.parse import quote
 
 from redoubt_operator.model import names
 from redoubt_operator.model.certificate import CA_BUNDLE
+from redoubt_operator.model.connection_keys import additional_values
 from redoubt_operator.model.keyring import secret_value
 
 SECRET_TYPE: Final = f"{names.GROUP}/connection"
@@ -31,6 +32,7 @@ class Connection:
     endpoint: Endpoint
     username: str = ""
     digest: str = field(default="", repr=False)
+    keys: Mapping[str, str] = field(default_factory=dict, hash=False)  # The templates of the additional keys.
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,10 +42,13 @@ class ConnectionSecret:
     resource_version: str
     content: Connection | None = None  # None if keys are missing or contradict each other.
     foreign_owner: str = ""  # Describes the owner of a Secret that does not belong to the cluster.
+    added_keys: tuple[str, ...] = ()  # The additional keys that the Secret records.
 
 
-def connection_data(endpoint: Endpoint, username: str, password: str) -> Mapping[str, str]:
-    """Return the `data` of a connection Secret."""
+def connection_data(
+    endpoint: Endpoint, username: str, password: str, keys: Mapping[str, str]
+) -> Mapping[str, str]:
+    """Return the `data` of a connection Secret. `keys` has the templates of the additional keys."""
     scheme = "rediss" if endpoint.ca_bundle else "redis"
     login = f"{quote(username, safe='')}:{quote(password, safe='')}@" if password else ""
     values = {
@@ -54,4 +59,5 @@ def connection_data(endpoint: Endpoint, username: str, password: str) -> Mapping
         "uri": f"{scheme}://{login}{endpoint.host}:{names.PORT_CLIENT}",
         CA_BUNDLE: endpoint.ca_bundle,
     }
+    values |= additional_values(keys, values)
     return {key: secret_value(value) for key, value in values.items()}

@@ -10,6 +10,8 @@ from typing import Final
 
 # Hints put these names into shell commands, which an administrator may run for a tenant.
 DIVERGED_FILE: Final = re.compile(r"diverged-[-0-9]+\.rdb")
+DIRECTIVE_NAME: Final = re.compile(r"[-_a-z0-9]{1,64}")
+DIRECTIVES_MAX: Final = 10  # Each one becomes a warning in the status.
 
 
 class Phase(StrEnum):
@@ -114,6 +116,7 @@ class MemberStatus:
     indexing_ms: int = -1  # How long the oldest build has run. -1 for an older server.
     databases: int = 0  # 0 from an older server, which also lacks `cluster-databases`.
     highest_database: int = 0  # The highest database that has keys.
+    client_directives: str = ""  # Comma-separated: the directives that an application has changed.
     # Reported only during synchronous replication. See docs/decisions/0039.
     synchronous_replicas: int = 0
     synchronous_state: str = ""
@@ -149,6 +152,10 @@ class MemberStatus:
     @property
     def kept_files(self) -> tuple[str, ...]:
         return tuple(filter(DIVERGED_FILE.fullmatch, (self.diverged_files or self.diverged).split(",")))
+
+    @property
+    def client_directive_names(self) -> tuple[str, ...]:
+        return tuple(filter(DIRECTIVE_NAME.fullmatch, self.client_directives.split(",")[:DIRECTIVES_MAX]))
 
     def has_write(self, write: str) -> bool | None:
         """Return whether the data has another member's `last_write`, or None if the history cannot tell.

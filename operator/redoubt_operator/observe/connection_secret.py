@@ -10,6 +10,7 @@ from redoubt_operator.kube.resources import SECRETS, Json
 from redoubt_operator.model import names
 from redoubt_operator.model.certificate import CA_BUNDLE, data_of
 from redoubt_operator.model.connection import Connection, ConnectionSecret, Endpoint, connection_data
+from redoubt_operator.model.connection_keys import recorded_keys
 from redoubt_operator.model.keyring import digest_of
 from redoubt_operator.model.observation import ClusterMeta, Seen, Unknown
 from redoubt_operator.observe.objects import or_unknown
@@ -26,9 +27,10 @@ async def observe_connection_secret(kube: Kube, meta: ClusterMeta) -> Seen[Conne
         return ConnectionSecret(version, foreign_owner=as_foreign({"kind": "Secret", **secret}, meta).owner)
     endpoint = Endpoint(secret_text(secret, "host"), secret_text(secret, CA_BUNDLE))
     username, password = secret_text(secret, "username"), secret_text(secret, names.SECRET_KEY)
-    if connection_data(endpoint, username, password).items() <= data_of(secret).items():
-        return ConnectionSecret(version, Connection(endpoint, username, digest_of(password)))
-    return ConnectionSecret(version)
+    keys = recorded_keys(secret)
+    is_consistent = connection_data(endpoint, username, password, keys).items() <= data_of(secret).items()
+    content = Connection(endpoint, username, digest_of(password), keys) if is_consistent else None
+    return ConnectionSecret(version, content, added_keys=tuple(keys))
 
 
 def secret_text(secret: Json, key: str) -> str:

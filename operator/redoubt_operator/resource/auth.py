@@ -3,11 +3,12 @@
 The rules in plan/auth/ apply these settings.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Final
 
+from redoubt_operator.model.connection_keys import KEYS_MAX, TEMPLATE_LENGTH_MAX, problem_of
 from redoubt_operator.model.names import MEMBER_USER, OPERATOR_USER, SECRET_KEY
 from redoubt_operator.resource import duration, references
 from redoubt_operator.resource.field_metadata import about
@@ -79,6 +80,15 @@ class Auth:
             "`spec.auth` password."
         ),
     )
+    connection_keys: Mapping[str, str] = field(
+        default_factory=dict,
+        metadata=about(
+            "Additional keys of the Secret `<cluster>-connection`. Each value refers to the standard keys, "
+            "as in `$(password)` or `$(uri)/1`.",
+            max_properties=KEYS_MAX,
+            value_max_length=TEMPLATE_LENGTH_MAX,
+        ),
+    )
 
     @property
     def needs_internal_users(self) -> bool:
@@ -95,7 +105,7 @@ class Auth:
 
 
 def check_auth(auth: Auth, users: Iterable[str], faults: list[str]) -> None:
-    """Add a fault for contradictory fields, a short rotation interval and each reserved user name."""
+    """Add a fault for contradictory fields, reserved user names, bad keys and a short rotation interval."""
     if auth.secret_key != SECRET_KEY and auth.secret_name is None:
         faults.append(f"spec.auth: {KEY_NEEDS_NAME}")
     if not auth.enabled and auth.default_user is DefaultUser.DISABLED:
@@ -104,6 +114,9 @@ def check_auth(auth: Auth, users: Iterable[str], faults: list[str]) -> None:
         cause = "defaultUser is Disabled" if auth.enabled else "auth.enabled is false"
         taken = sorted({OPERATOR_USER, MEMBER_USER}.intersection(users))
         faults.extend(f"spec.users: {name} is reserved while {cause}" for name in taken)
+    for key, template in auth.connection_keys.items():
+        if problem := problem_of(key, template):
+            faults.append(f"spec.auth.connectionKeys[{key!r}]: {problem}")
     every_s = auth.rotate_every_s
     if every_s is not None and every_s < ROTATE_EVERY_MIN_S:
         faults.append(

@@ -4,8 +4,10 @@ The spec names neither the ACL user nor its Secret. Both names derive from the r
 request cannot take over another user or another Secret.
 """
 
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 
+from redoubt_operator.model.connection_keys import KEYS_MAX, TEMPLATE_LENGTH_MAX
 from redoubt_operator.resource.field_metadata import about
 from redoubt_operator.resource.user_limits import Limits
 
@@ -40,5 +42,14 @@ class UserSpec:
         metadata=about(
             "Limits of the user on each server. The cluster's `spec.userPolicy` supplies defaults and "
             "maximums. Above a rate, commands wait. Above `connections`, a login fails."
+        ),
+    )
+    connection_keys: Mapping[str, str] = field(
+        default_factory=dict,
+        metadata=about(
+            "Additional keys of the user's Secret. Each value refers to the standard keys, as in "
+            "`$(password)` or `$(uri)/1`.",
+            max_properties=KEYS_MAX,
+            value_max_length=TEMPLATE_LENGTH_MAX,
         ),
     )

@@ -25,6 +25,7 @@ from redoubt_operator.kube.errors import ApiError
 from redoubt_operator.kube.resources import CLUSTERS, SECRETS, USERS, Json
 from redoubt_operator.kube.scope import confined_to
 from redoubt_operator.model.connection import Endpoint
+from redoubt_operator.model.connection_keys import valid_entries
 from redoubt_operator.model.custom_metadata import CustomMetadata
 from redoubt_operator.model.keyring import digest_of
 from redoubt_operator.model.names import Key, user_secret_name
@@ -57,6 +58,7 @@ class _User:
     meta: ClusterMeta
     cluster: Key
     request: UserRequest
+    connection_keys: dict[str, str]
 
 
 class UserController:
@@ -123,7 +125,7 @@ class UserController:
                 cluster = Key(spec.cluster_namespace or meta.namespace, spec.cluster_name)
                 digest = digests.get(meta.uid)
                 request = UserRequest(meta.namespace, meta.name, spec.acl, digest, spec.limits.values)
-                users.append(_User(resource, meta, cluster, request))
+                users.append(_User(resource, meta, cluster, request, valid_entries(spec.connection_keys)))
         self._users = sorted(users, key=lambda user: (user.meta.created_at_s, user.request.username))
         was_complete, self._is_complete = self._is_complete, all(one in self._listed for one in served)
         if self._is_complete and not was_complete:
@@ -193,7 +195,9 @@ class UserController:
             # Even if the write fails, a removed or replaced password is revoked.
             password = projection.password(secret) if secret and is_own_user_secret(secret, user.meta) else ""
             user.request = replace(user.request, digest=digest_of(password) if password else "")
-            digest = await publish_user_secret(self._kube, user.meta, secret, endpoint, custom)
+            digest = await publish_user_secret(
+                self._kube, user.meta, secret, endpoint, custom, user.connection_keys
+            )
         except NameTaken as error:
             message = f"{error}. Delete the Secret, or rename the RedoubtUser."
             return UserDecision(user.request, UserReason.NAME_TAKEN, message)

@@ -416,6 +416,8 @@ class Config:
         self.users: list[list[str]] = []
         self.file_path = ""  # Absolute path of the loaded file, for CONFIG REWRITE and INFO.
         self._listeners: list[tuple[str, Callable[[], str]]] = []
+        # The directives that differ because of an application's CONFIG SET, each with its earlier value.
+        self.client_changes: dict[str, str] = {}
 
     def dataset_bytes_max(self) -> int:
         """Return maxmemory with the overcommit of a restore, or 0 for no limit."""

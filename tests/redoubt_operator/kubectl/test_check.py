@@ -63,6 +63,18 @@ def test_every_risk_can_occur_and_is_documented(check):
     assert all(f"`{one.name}`" in page and "spec." in one.remedy for one in RISKS)
 
 
+@pytest.mark.parametrize(
+    ("spec", "is_advised"),
+    [
+        ({"topology": "Replicated"}, True),
+        ({"topology": "Replicated", "standalone": True}, False),
+        ({}, False),
+    ],
+)
+def test_standalone_is_advised_for_a_new_replicated_cluster(check, spec, is_advised):
+    assert ("set spec.standalone to true" in check(spec).output) is is_advised
+
+
 def test_a_volume_is_compared_with_the_memory_limit(check):
     assert risks(check(sized("10Mi"))) - risks(check(sized("10Gi"))) == {"volume-size"}
     assert "volume-size" not in risks(check(sized("10Mi") | {"persistence": {"mode": "none"}}))

@@ -9,6 +9,7 @@ import pytest
 
 from redoubt_operator.model.keyring import secret_value
 from redoubt_operator.observe.projection import user_secret
+from redoubt_operator.resource.spec import InvalidSpec, read_spec
 from redoubt_operator.runtime.reconciler import REQUEUE_AFTER_ACTING_S
 from tests.redoubt_operator.fake_api import FakeApi, run
 from tests.redoubt_operator.runtime.test_reconciler import CLUSTER, KEY, World, world
@@ -138,3 +139,32 @@ def test_a_full_secret_quota_is_noted_and_delays_no_other_work() -> None:
             assert pod in w.api.objects
 
     run(scenario())
+
+
+def test_additional_keys_follow_the_password_and_leave_with_the_field() -> None:
+    async def scenario() -> None:
+        keys = {"redis-password": "$(password)", "connection": "$(uri)/1", "addr": "$(host):$(port)"}
+        async with world({"shards": 1, "auth": {"secretName": "redis", "connectionKeys": keys}}) as w:
+            for password, quoted in (("one", "one"), ("$(host)/", "%24%28host%29%2F")):
+                w.api.put(f"{SECRETS}/redis", {"data": {"password": secret_value(password)}})
+                await settle(w)
+                uri = f"redis://default:{quoted}@cache.ns.svc:6379/1"
+                assert [values(w.api)[key] for key in keys] == [password, uri, "cache.ns.svc:6379"]
+            data = w.api.objects[f"{SECRETS}/cache-connection"]["data"]
+            data |= {"addr": "", "theirs": secret_value("kept")}
+            await settle(w)
+            assert values(w.api)["addr"] == "cache.ns.svc:6379"
+            for remaining in ({"addr": "$(host)"}, {}):
+                w.api.objects[CLUSTER]["spec"]["auth"]["connectionKeys"] = remaining
+                await settle(w)
+                assert values(w.api).keys() & {*keys, "theirs"} == {*remaining, "theirs"}
+
+    run(scenario())
+
+
+@pytest.mark.parametrize(
+    "keys", [{"password": "$(uri)"}, {"a/b": "$(uri)"}, {"a": "password"}, {"a": "$(uri)$(db)"}, {"a": 1}]
+)
+def test_a_mistaken_additional_key_makes_the_spec_invalid(keys: dict[str, Any]) -> None:
+    spec = read_spec({"auth": {"connectionKeys": keys}})
+    assert isinstance(spec, InvalidSpec) and spec.messages[0].startswith("spec.auth.connectionKeys[")

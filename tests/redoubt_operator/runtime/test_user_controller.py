@@ -165,3 +165,21 @@ def test_a_replaced_password_is_revoked_although_the_secret_cannot_be_updated() 
             assert (op.reason(), accepted(op.world, NAME)) == ("ApiRefused", {(digest_of("new"),)})
 
     run(scenario())
+
+
+def test_additional_keys_follow_a_new_password_and_leave_with_the_field() -> None:
+    async def scenario() -> None:
+        async with operating() as op:
+            op.api.objects[USER]["spec"]["connectionKeys"] = {"LOGIN": "$(username) $(password)"}
+            for _ in range(2):
+                await op.settle()
+                assert values(op.api, "shop-redoubt-user")["LOGIN"] == f"{NAME} {op.password()}"
+                op.api.objects[SECRET]["data"]["password"] = secret_value("rotated")
+            del op.api.objects[USER]["spec"]["connectionKeys"]
+            await op.settle()
+            assert "LOGIN" not in values(op.api, "shop-redoubt-user")
+            writes = len(op.api.writes)
+            await op.settle()
+            assert len(op.api.writes) == writes
+
+    run(scenario())

@@ -21,7 +21,7 @@ from redoubt_operator.kubectl.check.admission import objection_to_members
 from redoubt_operator.kubectl.check.dry_run import applied, patched_claim
 from redoubt_operator.kubectl.check.manifests import manifest_errors, read_objects, spec_errors
 from redoubt_operator.kubectl.check.remote_observer import observe_remotely
-from redoubt_operator.kubectl.check.risks import Risk, lacks_users, risks_of
+from redoubt_operator.kubectl.check.risks import Risk, lacks_users, risks_of, standalone_notes
 from redoubt_operator.kubectl.clusters import check_names, read_cluster
 from redoubt_operator.kubectl.kubeconfig import connect, has_kubeconfig
 from redoubt_operator.kubectl.operations import Refused
@@ -83,6 +83,7 @@ def _check_file(manifest: Json, objects: list[Json]) -> Findings:
     )
     if not findings.errors:
         _add_risks(findings, manifest, objects)
+        findings.notes += _standalone_notes(manifest, None)
     return findings
 
 
@@ -101,6 +102,8 @@ async def _check_live(kube: Kube, namespace: str, name: str) -> Findings:
         ("Paused", "True"),
     )
     findings.notes += [f"{one[0]} is {one[1]}. {states[one]}" for one in notable if one in states]
+    findings.notes += (live.get("status") or {}).get("warnings") or ()
+    findings.notes = list(dict.fromkeys(findings.notes))
     return findings
 
 
@@ -124,9 +127,17 @@ async def _check_change(kube: Kube, namespace: str, manifest: Json, objects: lis
         return findings
     findings = Findings(findings.name, [], (Effect.CREATION,))
     _add_risks(findings, after, [*objects, *await _related(kube, namespace, after, findings)])
+    findings.notes += _standalone_notes(after, live)
     if live is not None:
         await _add_prediction(findings, kube, live, after)
     return findings
+
+
+def _standalone_notes(manifest: Json, live: Json | None) -> list[str]:
+    spec, running = read_spec(manifest["spec"]), None if live is None else spec_in_effect(live)[0]
+    assert isinstance(spec, ClusterSpec)
+    # A resource that never had a valid spec has no data yet.
+    return standalone_notes(spec, running if isinstance(running, ClusterSpec) else None)
 
 
 async def _add_prediction(findings: Findings, kube: Kube, live: Json, after: Json) -> None:

@@ -17,6 +17,14 @@ from redoubt_operator.resource.spec import ClusterSpec, PersistenceMode, Reclaim
 from redoubt_operator.resource.tls import TlsMode
 from redoubt_operator.resource.topology import Topology
 
+ADVISE_STANDALONE: Final = (
+    "If this cluster is new, set spec.standalone to true, unless it serves cluster clients. "
+    "Some applications choose other key names when they detect a cluster."
+)
+KEY_NAMES_CHANGE: Final = (
+    "An application that chooses its key names by those commands, such as JuiceFS, no longer finds its data."
+)
+
 
 @dataclass(frozen=True, slots=True)
 class Risk:
@@ -32,6 +40,23 @@ def risks_of(spec: ClusterSpec, *, has_backups: bool, has_users: bool) -> list[R
     """Return the risks of a spec. An active backup schedule and a RedoubtUser each remove one risk."""
     is_removed = {"backups": has_backups, "users": has_users}
     return [one for one in RISKS if one.applies(spec) and not is_removed.get(one.name)]
+
+
+def standalone_notes(spec: ClusterSpec, running: ClusterSpec | None) -> list[str]:
+    """Advise `standalone` for a new cluster, and warn before it changes on a running cluster.
+
+    A missing field is no risk, because the remedy could harm the applications of a running cluster.
+    """
+    if running is None:
+        return [ADVISE_STANDALONE] if spec.topology is Topology.REPLICATED and not spec.standalone else []
+    if _hides_cluster(spec) == _hides_cluster(running):
+        return []
+    verb = "hides" if _hides_cluster(spec) else "no longer hides"
+    return [f"With this change, spec.standalone {verb} the cluster commands. {KEY_NAMES_CHANGE}"]
+
+
+def _hides_cluster(spec: ClusterSpec) -> bool:
+    return spec.standalone and spec.topology is Topology.REPLICATED
 
 
 def lacks_users(spec: ClusterSpec) -> bool:
@@ -141,7 +166,7 @@ RISKS: Final = (
         "default-user",
         lambda spec: spec.auth.default_user is not DefaultUser.DISABLED,
         "Applications share one user that may run every command.",
-        "Add spec.users, and set spec.auth.defaultUser to Disabled.",
+        "If the clients can send a user name, add spec.users, and set spec.auth.defaultUser to Disabled.",
     ),
     Risk(
         "users",

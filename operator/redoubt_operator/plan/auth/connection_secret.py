@@ -25,7 +25,10 @@ def reconcile_connection_secret(spec: ClusterSpec, view: ClusterView, draft: Dra
     if live is None:
         draft.do(PublishConnection(wanted, "", f"Secret {name} does not exist."), UNHURRIED_S)
     elif not live.foreign_owner and live.content != wanted:
-        draft.do(PublishConnection(wanted, live.resource_version, f"Secret {name} is outdated."), UNHURRIED_S)
+        because = f"Secret {name} is outdated."
+        draft.do(
+            PublishConnection(wanted, live.resource_version, because, old_keys=live.added_keys), UNHURRIED_S
+        )
 
 
 def client_endpoint(spec: ClusterSpec, view: ClusterView) -> Endpoint | None:
@@ -55,5 +58,5 @@ def _wanted_connection(spec: ClusterSpec, view: ClusterView) -> Connection | Non
         return None
     # In both cases, the password belongs to the internal users, and applications must not get it.
     if spec.auth.default_user is DefaultUser.DISABLED or (kept.record.is_nopass and not spec.auth.enabled):
-        return Connection(endpoint)
-    return Connection(endpoint, "default", kept.record.working)
+        return Connection(endpoint, keys=spec.auth.connection_keys)
+    return Connection(endpoint, "default", kept.record.working, spec.auth.connection_keys)

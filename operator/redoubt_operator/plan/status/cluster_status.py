@@ -20,6 +20,7 @@ from redoubt_operator.plan.auth.auto_rotation import rotation_note
 from redoubt_operator.plan.auth.connection_secret import connection_secret_note
 from redoubt_operator.plan.auth.member_keys import members_authenticated
 from redoubt_operator.plan.backup.archive import archive_conditions, describe_archive
+from redoubt_operator.plan.config.client_changes import client_change_warnings
 from redoubt_operator.plan.config.live_config import Difference, refused_directives, unknown_directives
 from redoubt_operator.plan.config.original_values import original_values
 from redoubt_operator.plan.copies.ledger import ledger_of
@@ -170,7 +171,12 @@ def _optional_fields(
         "sites": describe_sites(spec, view, draft),
         "identity": {**describe_identity(seen), **describe_inheritance(view)},
         "notes": _notes(spec, view),
-        "warnings": [*resource_warnings(spec), *durability_warnings(spec), *maintenance_warnings(spec, view)],
+        "warnings": [
+            *resource_warnings(spec),
+            *durability_warnings(spec),
+            *maintenance_warnings(spec, view),
+            *client_change_warnings(spec, view),
+        ],
         "maintenance": describe_maintenance(spec, view, draft),
         "lastSwitchover": draft.switchover or seen.status.get("lastSwitchover"),
         "lastDataLossOverride": draft.override or seen.status.get("lastDataLossOverride"),

@@ -7,7 +7,7 @@ from typing import Final
 
 import yaml
 
-from redoubt_operator.model import names
+from redoubt_operator.model import connection_keys, names
 from redoubt_operator.resource.codegen.backup_crds import Column, single_version_crd
 from redoubt_operator.resource.codegen.crd import Schema, object_schema
 from redoubt_operator.resource.codegen.scalar_schemas import text
@@ -55,6 +55,15 @@ def _spec() -> Schema:
         {
             "rule": f"self.all(rule, rule.matches(r'{RULE_PATTERN}'))",
             "message": f"each item must be {RULE_FORMS}",
+        }
+    ]
+    keys = spec["properties"]["connectionKeys"]
+    keys["additionalProperties"]["pattern"] = connection_keys.TEMPLATE_PATTERN
+    is_free = f"!(key in {list(connection_keys.STANDARD_KEYS)})"
+    keys["x-kubernetes-validations"] = [
+        {
+            "rule": f"self.all(key, {is_free} && key.matches('{connection_keys.KEY_PATTERN}'))",
+            "message": connection_keys.KEY_PROBLEM,
         }
     ]
     return spec

@@ -136,8 +136,8 @@ def status_pairs(cluster: Cluster, now_ms: int) -> list[tuple[str, str | int]]:
         ("voters", ",".join(topology.voter_ids)),
         *cluster.lease.status(now_ms),
         ("unanswered", cluster.notifications.describe(now_ms)),
-        ("databases", len(cluster.state.keyspaces)),
-        ("highest-database", max([one.database for one in cluster.state.keyspaces if len(one)], default=0)),
+        *_database_status(cluster.state),
+        ("client-directives", ",".join(sorted(cluster.state.config.client_changes))),
         ("bootstrap-marker", bootstrap_marker(cluster.state.keyspaces[0])),
         ("out-of-sync", replication.out_of_sync),
         *cluster.health.status(),
@@ -151,6 +151,11 @@ def status_pairs(cluster: Cluster, now_ms: int) -> list[tuple[str, str | int]]:
 def _required_offsets(cluster: Cluster) -> str:
     failed = [node for node in cluster.topology.masters() if node.is_suspected]
     return ",".join([f"{node.node_id}:{required_offset(cluster.state, node)}" for node in failed])
+
+
+def _database_status(state: ServerState) -> list[tuple[str, str | int]]:
+    highest = max([one.database for one in state.keyspaces if len(one)], default=0)
+    return [("databases", len(state.keyspaces)), ("highest-database", highest)]
 
 
 def _write_status(state: ServerState) -> list[tuple[str, str | int]]:

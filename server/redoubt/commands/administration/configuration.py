@@ -11,6 +11,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from redoubt.clients.cluster_visibility import is_cluster_hidden
+from redoubt.clients.control_sessions import is_control
 from redoubt.clients.deferred_replies import DeferredReply
 from redoubt.clients.user_limits import current_accounts
 from redoubt.command_table.declare import (
@@ -98,14 +99,25 @@ def config_set(ctx: Session, argv: list[bytes]) -> Reply:
             return _failed(name, "can't set protected config")
         seen.add(directive.name)
         pairs.append((name, directive.kind.split(argv[at + 1].decode("utf-8", "surrogateescape"))))
+    before = {one: ctx.state.config.show(one) for one in sorted(seen)}
     try:
         ctx.state.config.assign(pairs)
     except ConfigError as error:
         return _failed(error.name, error.text)
+    _record_changes(ctx, before)
     # Not a listener of the directive, because a refused CONFIG SET also calls those with the old value.
     if "synchronous-replicas" in seen and not ctx.state.config.synchronous_replicas:
         ctx.state.replication.synchronous.switch_off()
     return OK
+
+
+def _record_changes(ctx: Session, before: dict[str, str]) -> None:
+    """Remember an application's changes for REDOUBT STATUS, because no replica gets them."""
+    config = ctx.state.config
+    for name, value in before.items():
+        original = config.client_changes.pop(name, value)
+        if config.show(name) != original and not is_control(ctx):
+            config.client_changes[name] = original
 
 
 def _failed(name: str, reason: str) -> ErrorReply:
