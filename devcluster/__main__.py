@@ -7,6 +7,7 @@ prints one line to standard error and exits with 1.
 from __future__ import annotations
 
 import argparse
+import os
 import sys
 from typing import Any
 
@@ -14,13 +15,14 @@ from devcluster import commits, toolchain
 from devcluster.cluster import DevCluster
 from devcluster.fault_commands import add_node_faults, inject_node_fault
 from devcluster.faults import FaultLacking
-from devcluster.state import Settings
+from devcluster.state import MODE_VARIABLE, Mode, Settings
 
 
 def main(arguments: list[str] | None = None) -> int:
     """Run one subcommand and return its exit status."""
     chosen = _parser().parse_args(arguments)
-    cluster = DevCluster(nodes=getattr(chosen, "nodes", 4), state=chosen.state)
+    mode = getattr(chosen, "mode", Mode.PERMISSIVE)
+    cluster = DevCluster(nodes=getattr(chosen, "nodes", 4), state=chosen.state, mode=mode)
     try:
         return int(chosen.run(cluster, chosen) or 0)
     except (RuntimeError, FaultLacking) as refused:
@@ -54,6 +56,9 @@ def _parser() -> argparse.ArgumentParser:
         metavar="N",
         help="Number of nodes, 1 to 32. Default: 4.",
     )
+    about = f"Kind of cluster to imitate. Default: ${MODE_VARIABLE} or permissive."
+    default = os.environ.get(MODE_VARIABLE) or Mode.PERMISSIVE
+    up.add_argument("--mode", type=Mode, choices=list(Mode), default=default, help=about)
     down = command("down", _down, "Stop the cluster and delete its data.")
     down.add_argument("--keep", action="store_true", help="Keep etcd data and volumes for the next start.")
     command("status", _status, "Show nodes, Pods and their processes.")
@@ -100,6 +105,8 @@ def _up(cluster: DevCluster, chosen: argparse.Namespace) -> None:
         print(
             f"The cluster already runs with {running} nodes. Run `down` first to resize it.", file=sys.stderr
         )
+    if (mode := cluster.settings.mode) != chosen.mode:
+        print(f"The cluster already has the mode {mode}. Run `down` first to change it.", file=sys.stderr)
     print(cluster.shell_line)
 
 

@@ -32,10 +32,11 @@ from typing import Any, Final, Self
 
 from devcluster import toolchain
 from devcluster.api_client import ApiClient, ApiRefusal
+from devcluster.control_plane import WEBHOOK
 from devcluster.faults import DevclusterFaults
 from devcluster.kubelet.process import StartError, detect_isolation
 from devcluster.progress import Progress
-from devcluster.state import ENVIRONMENT_MARK, Settings, State, supervisor_pid
+from devcluster.state import ENVIRONMENT_MARK, MODE_VARIABLE, Mode, Settings, State, supervisor_pid
 
 UP_TIMEOUT_S: Final = 300
 START_TIMEOUT_S: Final = 120  # For the supervisor process alone.
@@ -50,12 +51,19 @@ class DevCluster:
     """One devcluster, running or not, identified by its state directory."""
 
     def __init__(
-        self, nodes: int = 4, state: str | Path | None = None, variables: Mapping[str, str] | None = None
+        self,
+        nodes: int = 4,
+        state: str | Path | None = None,
+        variables: Mapping[str, str] | None = None,
+        mode: Mode | None = None,
     ) -> None:
-        """Pass `variables` as extra environment variables to the control plane and to kubectl."""
+        """Pass `variables` as extra environment variables to the control plane and to kubectl.
+
+        `mode` applies to a new cluster. A cluster that has data keeps its mode.
+        """
         self.state: Final = State.at(state)
         self._nodes = nodes
-        self._variables = dict(variables or {})
+        self._variables = {**(variables or {}), MODE_VARIABLE: mode or Mode.selected()}
         self._api: tuple[tuple[Settings, bytes], ApiClient] | None = None
         self.faults: Final = DevclusterFaults(self)
 
@@ -280,6 +288,8 @@ class DevCluster:
             settings = self.settings
             nodes = self.read("/api/v1/nodes")["items"]
             self.read("/api/v1/namespaces/default/serviceaccounts/default")
+            if settings.mode == Mode.RESTRICTIVE:
+                self.read(WEBHOOK)
         except (OSError, RuntimeError, ValueError):  # The API server is still starting.
             return False
         ready = [node for node in nodes if _is_node_ready(node)]

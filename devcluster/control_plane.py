@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from devcluster.state import Settings, State
+from devcluster.state import Mode, Settings, State
 from devcluster.toolchain import kubernetes_version
 
 NODE_GRACE_S: Final = 8  # A node with an older Lease is NotReady. The Kubernetes default is 50 s.
@@ -42,6 +42,11 @@ NEWER_CONTROLLERS_OFF: Final = {
 
 AUDIT_DIRECTORY: Final = "REDOUBT_AUDIT"  # If set at `up`, the directory for audit logs of service accounts.
 AUDIT_POLICY: Final = Path(__file__).with_name("audit-policy.yaml")
+RESTRICTIVE_ADMISSION: Final = (
+    "--enable-admission-plugins=OwnerReferencesPermissionEnforcement",  # As on OpenShift.
+    f"--admission-control-config-file={Path(__file__).parent / 'restrictive/admission.yaml'}",
+)
+WEBHOOK: Final = "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations/restrictive"
 
 
 @dataclass(frozen=True, slots=True)
@@ -109,6 +114,7 @@ def apiserver(state: State, settings: Settings) -> Component:
             "--event-ttl=1h",
             "--shutdown-delay-duration=0s",
             *_auditing(),
+            *(RESTRICTIVE_ADMISSION if settings.mode == Mode.RESTRICTIVE else ()),
         ],
     )
 

@@ -17,7 +17,9 @@ from typing import Any, ClassVar, Final, Protocol
 import redis
 from redis.cluster import ClusterNode, RedisCluster
 
+from devcluster.cluster import DevCluster
 from devcluster.faults import Faults
+from devcluster.state import Mode
 from devcluster.workloads.cluster_writer import ClusterWriter
 from devcluster.workloads.dataset import reader
 from devcluster.workloads.shard_writer import ShardWriter, Writer, tags_over_slots
@@ -74,6 +76,11 @@ def is_established(platform: Platform, crd: str) -> bool:
     )
 
 
+def is_restrictive(platform: Platform) -> bool:
+    """Return whether a platform is a devcluster in the restrictive mode, which assigns the user IDs."""
+    return isinstance(platform, DevCluster) and platform.settings.mode == Mode.RESTRICTIVE
+
+
 class Deployment:
     """One RedoubtCluster on a platform."""
 
@@ -92,6 +99,12 @@ class Deployment:
     def install_operator(self, wait: bool = True, manifests: Path = MANIFESTS) -> None:
         """Apply the manifests of this or another version, and wait until the operator runs."""
         self.platform.kubectl("apply", "-k", str(manifests))
+        if is_restrictive(self.platform):  # As the manual describes for OpenShift.
+            context = {"securityContext": {"runAsUser": None, "runAsGroup": None}}
+            patch = json.dumps({"spec": {"template": {"spec": context}}})
+            self.platform.kubectl(
+                "patch", "deployment/redoubt-operator", "-n", OPERATOR_NAMESPACE, "-p", patch
+            )
         self.wait_until(lambda: is_established(self.platform, CRD), TIMEOUT_S, "the CRD is established")
         # Refresh kubectl's discovery cache, because an older CRD serves fewer versions.
         self.platform.kubectl("api-resources", "--api-group=redoubt.dev")
@@ -132,6 +145,8 @@ class Deployment:
 
     def apply(self, **spec: Any) -> float:
         """Apply the resource with this spec, and return the monotonic time of the request."""
+        if is_restrictive(self.platform):
+            spec["podTemplate"] = {"user": "Platform", **spec.get("podTemplate", {})}
         resource = {
             "apiVersion": "redoubt.dev/v1alpha1",
             "kind": "RedoubtCluster",

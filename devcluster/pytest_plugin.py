@@ -27,12 +27,12 @@ from devcluster.realnode import Realnode
 
 NAME: Final = "devcluster"
 # The session fixtures that start a control plane: here, in tests/charts and in tests/e2e.
-CONTROL_PLANES: Final = ("cluster", "bare", "platform")
+CONTROL_PLANES: Final = ("cluster", "bare", "restrictive", "platform")
 # These groups of tests start first, longest first, so that the workers finish at about the same time.
 LONGEST_GROUPS: Final = (
-    "bare", "cluster", "test_failover", "test_scaling", "test_backup", "test_topologies", "test_upgrade",
-    "test_create", "test_planned_work", "test_archive", "test_alerts", "test_chaos", "test_security",
-    "test_client_matrix",
+    "bare", "cluster", "restrictive", "test_failover", "test_scaling", "test_backup", "test_topologies",
+    "test_upgrade", "test_create", "test_planned_work", "test_archive", "test_alerts", "test_chaos",
+    "test_security", "test_client_matrix",
 )  # fmt: skip
 # Several control planes share the CPUs. One thread each and fewer garbage collections save CPU time.
 GO_TUNING: Final = {"GOMAXPROCS": "1", "GOGC": "400", "GOMEMLIMIT": "1GiB"}

@@ -17,6 +17,7 @@ import socket
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import asdict, dataclass
+from enum import StrEnum
 from pathlib import Path
 from typing import Final
 
@@ -25,6 +26,22 @@ CLAIM_PORT: Final = 10249  # Outside the ephemeral range. The socket serves only
 ENVIRONMENT_MARK: Final = (
     "REDOUBT_DEVCLUSTER_STATE"  # Set in every process of a devcluster, so `down` finds them all.
 )
+MODE_VARIABLE: Final = "REDOUBT_DEVCLUSTER_MODE"
+
+
+class Mode(StrEnum):
+    """The kind of Kubernetes cluster that a devcluster imitates."""
+
+    PERMISSIVE = "permissive"
+    RESTRICTIVE = "restrictive"  # See restrictive/.
+
+    @classmethod
+    def selected(cls) -> Mode:
+        """Return the mode that the environment selects for a new devcluster."""
+        name = os.environ.get(MODE_VARIABLE) or cls.PERMISSIVE
+        if name not in list(cls):
+            raise RuntimeError(f"{MODE_VARIABLE} is {name!r}. Use one of {', '.join(cls)}.")
+        return cls(name)
 
 
 def cache_directory() -> Path:
@@ -118,6 +135,7 @@ class Settings:
     control_port: int
     admin_token: str
     binaries: dict[str, str]
+    mode: str = Mode.PERMISSIVE
 
     @property
     def pod_prefix(self) -> str:
@@ -201,6 +219,7 @@ def new_settings(block: int, nodes: int, binaries: dict[str, str], earlier: Sett
         control_port=free_port(control_plane, 10255),
         admin_token=earlier.admin_token if earlier else secrets.token_urlsafe(32),
         binaries=binaries,
+        mode=earlier.mode if earlier else Mode.selected(),  # The data in etcd fits only one mode.
     )
 
 

@@ -22,7 +22,7 @@ from devcluster.certificates import make_certificates, write_kubeconfig
 from devcluster.control_plane import Component
 from devcluster.faults import remove_filter
 from devcluster.kubelet.sized_volumes import OWN_MOUNTS, why_no_sized_volumes
-from devcluster.state import ENVIRONMENT_MARK, Settings, State, StateLock, claim_block, new_settings
+from devcluster.state import ENVIRONMENT_MARK, Mode, Settings, State, StateLock, claim_block, new_settings
 
 API_TIMEOUT_S: Final = 240
 RESTART_PAUSE_S: Final = 1.0  # A failing component must not fill the disk with logs.
@@ -61,6 +61,9 @@ class Supervisor:
             if signal.sigtimedwait([signal.SIGTERM, signal.SIGINT], 0.2):
                 raise SystemExit("stopped while starting")
         log(f"API server ready after {time.monotonic() - began:.1f} s")
+        if settings.mode == Mode.RESTRICTIVE:
+            command = [sys.executable, "-m", "devcluster.restrictive", str(state.root)]
+            self._start(Component("restrictions", command))
         self._start(control_plane.controller_manager(state, settings))
         self._start(control_plane.scheduler(state, settings))
         own_mounts = [] if why_no_sized_volumes() else OWN_MOUNTS
@@ -86,11 +89,10 @@ class Supervisor:
 
     def stop(self) -> None:
         """Kill all components. The kubelet is first, so that Pods do not see the API server disappear."""
-        for name in ("kubelet", "kube-scheduler", "kube-controller-manager", "kube-apiserver", "etcd"):
-            if process := self._running.get(name):
-                # No graceful shutdown is needed, because Pods die with the kubelet.
-                process.kill()
-                process.wait()
+        for process in reversed(self._running.values()):
+            # No graceful shutdown is needed, because Pods die with the kubelet.
+            process.kill()
+            process.wait()
 
     def _start(self, component: Component) -> None:
         self._components[component.name] = component
