@@ -95,6 +95,17 @@ rules:
   - apiGroups: [cert-manager.io]
     resources: [certificaterequests]
     verbs: [list]
+  # The operator never deletes these objects. OpenShift requires the permission to change an owner reference,
+  # which the operator does to adopt restored objects and for storage.reclaim.
+  - apiGroups: [""]
+    resources: [configmaps, secrets]
+    verbs: [delete]
+  - apiGroups: [gateway.networking.k8s.io]
+    resources: [tlsroutes]
+    verbs: [delete]
+  - apiGroups: [cert-manager.io]
+    resources: [certificates]
+    verbs: [delete]
   # The operator emits Events, and quotes warnings about stuck Pods and volumes in the cluster's status.
   - apiGroups: [""]
     resources: [events]

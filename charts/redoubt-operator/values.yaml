@@ -15,6 +15,7 @@ image:
   # Image digest (sha256:...). Takes precedence over the tag.
   digest: ""
   pullPolicy: ""
+# For the operator, the servers and the jobs. Create the Secrets in each namespace that has clusters, too.
 imagePullSecrets: []
 # Server image for clusters without spec.image, such as registry.example.com/redoubt-server:0.1.0.
 serverImage: ""
@@ -56,7 +57,7 @@ podDisruptionBudget:
   enabled: true
   minAvailable: 1
 
-# Allow ingress to the operator Pods only on the HTTP port.
+# Allow ingress to the operator Pods only on the HTTP port and the ports of service meshes.
 networkPolicy:
   enabled: true
   # NetworkPolicy peers that may scrape the operator. An empty list allows all sources.

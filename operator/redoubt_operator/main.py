@@ -195,17 +195,6 @@ class Leadership:
             kube, settings.watch_namespaces, metrics.set_namespace_served, self._watch_in
         )
         console_server.namespaces = lambda: self.namespaces.served
-        observer = Observer(
-            kube,
-            self._pool,
-            self._monitor,
-            watch_nodes=settings.watch_nodes,
-            server_image=settings.server_image,
-            secret_watch=self._secret_watch,
-            operator_image=settings.backup_image,
-            installation=election.installation,
-            awaiting_servers=self._queue.without_worker,
-        )
         recorder = Recorder(kube, settings.identity)
         self._backups = BackupController(
             kube,
@@ -214,18 +203,26 @@ class Leadership:
             lambda: election.is_leader,
             settings.backup_image,
             metrics,
+            settings.pull_secrets,
         )
         self._users = UserController(
             kube, lambda: self.namespaces.served, lambda: election.is_leader, self._queue.add
         )
         executor = Executor(
-            kube, self._pool, recorder, metrics, lambda: election.is_leader, on_boundary, self._console_state
+            kube,
+            self._pool,
+            recorder,
+            metrics,
+            lambda: election.is_leader,
+            on_boundary,
+            self._console_state,
+            settings.pull_secrets,
         )
         self._reconciler = Reconciler(
             kube,
             self._pool,
             self._monitor,
-            observer,
+            self._new_observer(),
             executor,
             metrics,
             lambda: election.transitions,
@@ -233,6 +230,20 @@ class Leadership:
             self._console_state,
             self._users,
             self._queue.has_urgent_backlog,
+        )
+
+    def _new_observer(self) -> Observer:
+        settings = self._settings
+        return Observer(
+            self._kube,
+            self._pool,
+            self._monitor,
+            watch_nodes=settings.watch_nodes,
+            server_image=settings.server_image,
+            secret_watch=self._secret_watch,
+            operator_image=settings.backup_image,
+            installation=self._election.installation,
+            awaiting_servers=self._queue.without_worker,
         )
 
     async def run(self, stop: asyncio.Event) -> None:

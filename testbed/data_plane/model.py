@@ -33,6 +33,7 @@ from redoubt_operator.model.observation import (
 )
 from redoubt_operator.model.password_record import AclUser
 from redoubt_operator.model.sample import Sample
+from redoubt_operator.model.selector_tags import tag_labels
 from redoubt_operator.model.slots import SLOTS, SlotRange
 from testbed.data_plane.witnesses import Leases, Witnesses
 
@@ -559,7 +560,8 @@ def endpoints(service: Mapping[str, Any], hosts: Iterable[Host]) -> frozenset[st
 def labels_of(pod: Pod) -> dict[str, str]:
     """Return the labels by which Services select a Pod."""
     current = {names.LABEL_SHARD: str(pod.shard), names.LABEL_SERIAL: str(pod.serial)}
-    return {names.LABEL_CLUSTER: "demo", names.LABEL_ROLE: pod.role_label, **current}
+    tags = tag_labels(pod.tags, "demo")
+    return {names.LABEL_CLUSTER: "demo", names.LABEL_ROLE: pod.role_label, **current, **tags}
 
 
 def known_node(node_id: str, line: Line) -> KnownNode:

@@ -124,7 +124,7 @@ def test_a_policy_closes_the_bus_of_one_cluster_to_all_but_its_members(render: R
         "namespaceSelector": {},
         "podSelector": {"matchLabels": {"app.kubernetes.io/name": "redoubt-operator"}},
     }
-    ports = [{"port": port, "protocol": "TCP"} for port in (6379, 26379)]
+    ports = [{"port": port, "protocol": "TCP"} for port in (6379, 26379, 4143, 15008)]
     backups = {"podSelector": {"matchLabels": {"app.kubernetes.io/name": "redoubt-backup"}}}
     assert policy == {
         "podSelector": members,
@@ -194,7 +194,7 @@ def test_every_value_reaches_the_operators_pods(render: Render) -> None:
             "digest": DIGEST,
             "pullPolicy": "Always",
         },
-        "imagePullSecrets": [{"name": "pull"}],
+        "imagePullSecrets": [{"name": "pull"}, {"name": "other"}],
         "replicas": 3,
         "logLevel": "debug",
         "console": {"enabled": False},
@@ -226,6 +226,7 @@ def test_every_value_reaches_the_operators_pods(render: Render) -> None:
     assert container["resources"]["limits"] == {"memory": "1Gi"}
     assert {"name": "REDOUBT_LOG_LEVEL", "value": "debug"} in container["env"]
     assert {"name": "REDOUBT_CONSOLE_PORT", "value": "0"} in container["env"]
+    assert {"name": "REDOUBT_IMAGE_PULL_SECRETS", "value": "pull,other"} in container["env"]
     assert container["env"][-1] == {"name": "HTTPS_PROXY", "value": "http://proxy"}
     assert pod["serviceAccountName"] == "given"
     for field in ("imagePullSecrets", "affinity", "tolerations", "nodeSelector", "priorityClassName"):

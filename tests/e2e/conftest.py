@@ -23,6 +23,7 @@ from devcluster.nodes.cluster import NodeCluster, real_platform
 from devcluster.pytest_plugin import GO_TUNING
 from devcluster.pytest_plugin import pytest_configure as pytest_configure
 from devcluster.realnode import Realnode
+from devcluster.state import Mode
 from devcluster.workloads.shard_writer import Writer
 from testbed.archive_store import SECRET, ArchiveStore
 from testbed.s3 import CREDENTIALS, s3_server
@@ -83,13 +84,23 @@ def delete_and_apply_again(deployment: Deployment, meanwhile: Callable[[], objec
 
 @pytest.fixture(scope="session")
 def platform(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Platform]:
+    yield from _paced(_platform(tmp_path_factory, Mode.selected()))
+
+
+@pytest.fixture(scope="session")
+def restrictive(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Platform]:
+    """A devcluster in the restrictive mode, unless the environment selects a running cluster."""
+    yield from _paced(_platform(tmp_path_factory, Mode.RESTRICTIVE))
+
+
+def _paced(platforms: Iterator[Platform]) -> Iterator[Platform]:
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(Deployment, "write_pause_s", WRITE_PAUSE_S)
         patch.setattr(Deployment, "poll_interval_s", POLL_INTERVAL_S)
-        yield from _platform(tmp_path_factory)
+        yield from platforms
 
 
-def _platform(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Platform]:
+def _platform(tmp_path_factory: pytest.TempPathFactory, mode: Mode) -> Iterator[Platform]:
     if directory := os.environ.get("REDOUBT_REALNODE"):
         node = real_platform(directory)
         node.restrict()
@@ -103,7 +114,7 @@ def _platform(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Platform]:
         Deployment(started).install_operator()
         yield started
         return
-    with DevCluster(nodes=4, state=tmp_path_factory.mktemp("e2e"), variables=GO_TUNING) as cluster:
+    with DevCluster(nodes=4, state=tmp_path_factory.mktemp("e2e"), variables=GO_TUNING, mode=mode) as cluster:
         cluster.faults.delivers_before_kill = True
         Deployment(cluster).install_operator()
         yield cluster

@@ -20,7 +20,7 @@ from collections.abc import Collection, Iterator
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-from tests.redoubt_operator.test_rights import MANIFEST, granted
+from tests.redoubt_operator.test_rights import FOR_OWNER_REFERENCES, MANIFEST, granted
 
 ACCOUNT: Final = ":redoubt-operator"  # In any namespace.
 DECISION: Final = "authorization.k8s.io/decision"
@@ -35,6 +35,11 @@ class Right(NamedTuple):
 
     def __str__(self) -> str:
         return f"{self.verb} {self.resource}{self.group and '.'}{self.group}"
+
+
+CHECKED_BY_ADMISSION: Final = {
+    Right(verb, resource, group) for _, group, resource, verb in FOR_OWNER_REFERENCES
+}
 
 
 class Request(NamedTuple):
@@ -90,7 +95,7 @@ def complaints(asked: Collection[Request], rights: set[Right]) -> list[str]:
         if not one.is_allowed and one.right not in used
     }
     return [
-        *(f"not used: {one}" for one in sorted(rights - used)),
+        *(f"not used: {one}" for one in sorted(rights - used - CHECKED_BY_ADMISSION)),
         *(f"allowed by a role that is not the operator's: {one}" for one in sorted(used - rights)),
         *sorted(refused),
     ]

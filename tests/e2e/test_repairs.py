@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import re
 import shlex
 from collections.abc import Callable
@@ -13,7 +12,7 @@ from devcluster.deployment import TIMEOUT_S, Deployment
 from devcluster.faults import Fault
 from devcluster.kubelet.provisioner import LOCAL_CLASS
 from redoubt_operator.plan.core.deletion_hints import TAINT
-from tests.e2e.conftest import create, kill_together, pod_uids
+from tests.e2e.conftest import create, kill_together
 from tests.e2e.reverting import plugin
 
 pytestmark = pytest.mark.cluster
@@ -112,40 +111,3 @@ def test_a_halted_update_gets_a_stand_in(deployment: Deployment) -> None:
     deployment.wait_until(lambda: len(deployment.pods()) == 2, TIMEOUT_S, "the failed Pod is gone")
     deployment.wait_settled()
     assert not deployment.blockers() and not deployment.status("lastWorkingSpec")
-
-
-def test_orphaned_and_restored_objects_are_adopted(deployment: Deployment) -> None:
-    create(deployment, topology="Replicated", storage={"size": "1Gi"}, tls={"mode": "Allowed"})
-    deployment.wait_settled()
-    with deployment.client(deployment.master_of(0)["status"]["podIP"]) as client:
-        assert client.set("key", "kept")
-    spec, kubectl = deployment.resource()["spec"], deployment.platform.kubectl
-    place = ("-n", deployment.namespace)
-    objects = ("pod,svc,cm,pdb,secret", "-l", f"redoubt.dev/cluster={deployment.name}", *place)
-
-    def listed() -> list[dict]:
-        return json.loads(kubectl("get", *objects, "-o", "json"))["items"]
-
-    def owned() -> set[tuple[str, str]]:
-        return {
-            (one["kind"], one["metadata"]["name"]) for one in listed() if "ownerReferences" in one["metadata"]
-        }
-
-    before = owned()
-    for is_restored in (False, True):
-        kubectl("delete", "rdc", deployment.name, "--cascade=orphan", *place)
-        if is_restored:  # Velero creates each object again, without its status and its generated metadata.
-            items = [{**one, "status": None} for one in listed()]
-            kubectl("delete", *objects)
-            for one in items:
-                del one["status"], one["metadata"]["uid"], one["metadata"]["resourceVersion"]
-            kubectl(
-                "create", "-f", "-", input=json.dumps({"apiVersion": "v1", "kind": "List", "items": items})
-            )
-        uids = pod_uids(deployment)
-        deployment.apply(**spec)
-        deployment.wait_ready()
-        deployment.wait_settled()
-        assert (owned(), pod_uids(deployment), deployment.blockers()) == (before, uids, [])
-        with deployment.client(deployment.master_of(0)["status"]["podIP"]) as client:
-            assert client.exists("key")

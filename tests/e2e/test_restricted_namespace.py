@@ -1,4 +1,4 @@
-"""A namespace admin runs a cluster as a sub-chart, under restricted Pod Security and a resource policy."""
+"""Clusters work in the devcluster's restrictive mode, and no policy refuses a request of the operator."""
 
 from __future__ import annotations
 
@@ -12,13 +12,14 @@ import pytest
 from redis.exceptions import AuthenticationError, NoPermissionError
 
 from devcluster import toolchain
-from devcluster.deployment import TIMEOUT_S, Deployment, Platform
-from redoubt_operator.model.names import API_VERSION, BACKUP_KIND, USER_KIND
+from devcluster.deployment import TIMEOUT_S, Deployment, Platform, is_restrictive
+from devcluster.restrictive.rules import REFUSED, USER_ID
+from redoubt_operator.model.names import API_VERSION, BACKUP_KIND, USER_KIND, password_record_name
 from testbed.archive_store import ArchiveStore
 from testbed.s3 import CREDENTIALS
 from tests.charts.test_subcharts import parent_chart
 from tests.e2e.application import Application, connect, read_all
-from tests.e2e.conftest import RESOURCES
+from tests.e2e.conftest import RESOURCES, create, pod_uids
 from tests.e2e.lifecycle import differing_keys, restore_archive, trust_ca, wait, wait_until_idle
 from tests.e2e.test_archive import plugin
 from tests.e2e.test_sidecars import SIDECAR
@@ -76,6 +77,21 @@ class NamespaceAdmin:
 
 
 @pytest.fixture
+def platform(restrictive: Platform) -> Iterator[Platform]:
+    earlier = len(refusals(restrictive))
+    yield restrictive
+    assert refusals(restrictive)[earlier:] == []
+
+
+def refusals(platform: Platform) -> list[str]:
+    """Return what the webhook and the proxy have refused so far."""
+    if not is_restrictive(platform):
+        return []
+    log = (platform.state.logs / "restrictions.log").read_text()
+    return [line for line in log.splitlines() if line.startswith(REFUSED)]
+
+
+@pytest.fixture
 def admin(platform: Platform, policy: str, tmp_path: Path) -> Iterator[NamespaceAdmin]:
     namespace = policy.lower()
     platform.kubectl("create", "namespace", namespace)
@@ -102,7 +118,7 @@ def test_a_subchart_is_scaled_backed_up_restored_and_hibernated_without_loss(
 ) -> None:
     cluster, store = admin.cluster, ArchiveStore(endpoint, CREDENTIALS)
     store.install(cluster)
-    admin.install(**chart_values(policy, store))
+    admin.install(**chart_values(policy, store, assigns_user=is_restrictive(cluster.platform)))
     admin.create(USER_KIND, acl=["~app:*", "+@all"])
     wait_until_archived(cluster)
     admin.wait_for(USER_KIND, "condition=Ready")
@@ -140,10 +156,79 @@ def test_a_subchart_is_scaled_backed_up_restored_and_hibernated_without_loss(
         assert differing_keys(recovered, application.data()) == []
 
 
-def chart_values(policy: str, store: ArchiveStore) -> dict[str, Any]:
+def test_orphaned_and_restored_objects_are_adopted(deployment: Deployment) -> None:
+    create(deployment, topology="Replicated", storage={"size": "1Gi"}, tls={"mode": "Allowed"})
+    deployment.wait_settled()
+    with deployment.client(deployment.master_of(0)["status"]["podIP"]) as client:
+        assert client.set("key", "kept")
+    spec, kubectl = deployment.resource()["spec"], deployment.platform.kubectl
+    place = ("-n", deployment.namespace)
+    objects = ("pod,svc,cm,pdb,secret", "-l", f"redoubt.dev/cluster={deployment.name}", *place)
+
+    def listed() -> list[dict]:
+        return json.loads(kubectl("get", *objects, "-o", "json"))["items"]
+
+    def owned() -> set[tuple[str, str]]:
+        return {
+            (one["kind"], one["metadata"]["name"]) for one in listed() if "ownerReferences" in one["metadata"]
+        }
+
+    before = owned()
+    for is_restored in (False, True):
+        kubectl("delete", "rdc", deployment.name, "--cascade=orphan", *place)
+        if is_restored:  # Velero creates each object again, without its status and its generated metadata.
+            items = [{**one, "status": None} for one in listed()]
+            kubectl("delete", *objects)
+            for one in items:
+                del one["status"], one["metadata"]["uid"], one["metadata"]["resourceVersion"]
+            kubectl(
+                "create", "-f", "-", input=json.dumps({"apiVersion": "v1", "kind": "List", "items": items})
+            )
+        uids = pod_uids(deployment)
+        deployment.apply(**spec)
+        deployment.wait_ready()
+        deployment.wait_settled()
+        assert (owned(), pod_uids(deployment), deployment.blockers()) == (before, uids, [])
+        with deployment.client(deployment.master_of(0)["status"]["podIP"]) as client:
+            assert client.exists("key")
+
+
+def test_a_pair_fails_over_and_keeps_its_password_when_its_volumes_are_retained(
+    deployment: Deployment,
+) -> None:
+    spec = {"topology": "Replicated", "network": {"stableAddresses": True}}
+    create(deployment, **spec, storage={"size": "1Gi", "reclaim": "Delete"})
+    with Application(deployment) as application:
+        application.wait_for_writes()
+        deployment.platform.faults.delete(deployment.master_of(0)["metadata"]["name"], deployment.namespace)
+        deployment.apply(**spec, resources=RESOURCES, storage={"size": "1Gi", "reclaim": "Retain"})
+        wait_until_idle(deployment)
+        application.wait_for_writes()
+    assert (differing_keys(deployment, application.data()), deployment.blockers()) == ([], [])
+    record = f"/api/v1/namespaces/{deployment.namespace}/secrets/{password_record_name(deployment.name)}"
+    assert "ownerReferences" not in deployment.platform.read(record)["metadata"]
+
+
+def test_the_policies_refuse_what_they_should(restrictive: Platform) -> None:
+    if not is_restrictive(restrictive):
+        pytest.skip("needs a devcluster in the restrictive mode")
+    [operator, *_] = Deployment(restrictive).operator_pods()
+    assert operator["spec"]["securityContext"]["runAsUser"] == USER_ID
+    assert {"HTTPS_PROXY", "NO_PROXY"} <= {one["name"] for one in operator["spec"]["containers"][0]["env"]}
+    with pytest.raises(RuntimeError, match="has no readinessProbe"):
+        restrictive.kubectl("run", "unprobed", "--image=devcluster-tools")
+    service = json.loads(manifest("v1", "Service", selector={"app": "shop"}, ports=[{"port": 8000}]))
+    restrictive.kubectl("create", "-f", "-", input=json.dumps(service))
+    with pytest.raises(RuntimeError, match="Service shop has the same selector"):
+        restrictive.kubectl("create", "-f", "-", input=json.dumps(service | {"metadata": {"name": "twin"}}))
+    restrictive.kubectl("delete", "service", "shop")
+
+
+def chart_values(policy: str, store: ArchiveStore, *, assigns_user: bool) -> dict[str, Any]:
     """Return the sub-chart's values. A quota requires limits, and a LimitRange supplies the limits."""
     has_quota = policy == "ResourceQuota"
     template = {"sidecars": [SIDECAR if has_quota else SIDECAR | {"resources": {}}]}
+    template |= {"user": "Platform"} if assigns_user else {}
     return {
         "topology": "Cluster",
         "shards": 1,

@@ -11,6 +11,7 @@ from typing import Any
 
 from redoubt_operator.model import names
 from redoubt_operator.model.observation import Claim, Pod
+from redoubt_operator.model.selector_tags import tags_in
 from redoubt_operator.resource import directives
 from redoubt_operator.resource.spec import ClusterSpec
 from redoubt_operator.resource.tls import PHASE_NAMES
@@ -27,6 +28,7 @@ def pod_of(manifest: Mapping[str, Any], number: int, now_s: float) -> Pod:
         resource_version=str(number),
         shard=int(metadata["labels"][names.LABEL_SHARD]),
         serial=int(metadata["labels"][names.LABEL_SERIAL]),
+        tags=tags_in(metadata["labels"]),
         revision=metadata["annotations"][names.ANNOTATION_REVISION],
         template=int(metadata["annotations"].get(names.ANNOTATION_TEMPLATE, 1)),
         image=metadata["annotations"][names.ANNOTATION_IMAGE],
@@ -41,6 +43,11 @@ def pod_of(manifest: Mapping[str, Any], number: int, now_s: float) -> Pod:
         ),
         has_certificate=any(one["name"] == names.VOLUME_TLS for one in volumes),
     )
+
+
+def labeled(pod: Pod, labels: Mapping[str, str]) -> Pod:
+    role = labels.get(names.LABEL_ROLE, pod.role_label)
+    return replace(pod, role_label=role, tags=pod.tags | tags_in(labels))
 
 
 def told_name(manifest: Mapping[str, Any]) -> str:

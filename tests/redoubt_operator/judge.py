@@ -101,6 +101,11 @@ class Judge(World):
         """others-objects-stay-theirs: an object that was observed as foreign is never written."""
         key = (action.manifest["kind"], action.manifest["metadata"]["name"])
         assert key not in self.foreign, action
+        # selectors-are-unique: a policy against equal selectors accepts every write of a Service.
+        others = (
+            one for other, one in self.objects.items() if other[0] == key[0] == "Service" and other != key
+        )
+        assert all(one["spec"]["selector"] != action.manifest["spec"]["selector"] for one in others), action
 
     def _judge_passwords(self, action: SetPasswords) -> None:
         """no-replica-refused: every member accepts each password that members send to each other."""

@@ -17,7 +17,7 @@ from typing import Any, get_args
 import pytest
 import yaml
 
-from redoubt_operator.act import events
+from redoubt_operator.act import adoption, events
 from redoubt_operator.act.events import Recorder
 from redoubt_operator.act.execute import Executor
 from redoubt_operator.kube.client import Kube
@@ -87,6 +87,12 @@ WHY = "the test wants it"
 # The role, then group, resource and verb.
 Right = tuple[str, str, str, str]
 CLUSTERS, OF_NODES, OF_LEASE = "clusters", "nodes", "the operator's own namespace"
+
+
+# The plugin OwnerReferencesPermissionEnforcement asks for these rights, so no request shows them.
+FOR_OWNER_REFERENCES: set[Right] = {
+    (CLUSTERS, one.api_version.rpartition("/")[0], one.plural, "delete") for one in adoption.KINDS.values()
+}
 
 
 def charted() -> str:
@@ -170,8 +176,7 @@ def test_the_roles_grant_exactly_the_permissions_that_the_operator_uses(
     run(scenario())
     to_servers = {one for one in get_args(Action) if "target" in {field.name for field in fields(one)}}
     assert done == set(get_args(Action)) - to_servers
-    assert asked == granted(MANIFEST.read_text())
-    assert asked == granted(charted())
+    assert asked | FOR_OWNER_REFERENCES == granted(MANIFEST.read_text()) == granted(charted())
 
 
 def test_the_manual_gives_a_reason_for_each_right() -> None:
@@ -195,6 +200,7 @@ def test_secrets_are_never_listed_and_nothing_may_be_done_to_all_kinds() -> None
             "get",
             "create",
             "patch",
+            "delete",
         }
         assert not [one for one in rights if "*" in one]
 

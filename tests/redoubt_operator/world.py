@@ -59,7 +59,7 @@ from testbed.data_plane.model import (
 from testbed.data_plane.replies import figures_of, nodes_of, status_of
 from testbed.data_plane.witnesses import Leases
 from tests.redoubt_operator.certificate_model import CertificateModel
-from tests.redoubt_operator.created import claim_of, config_of, patched, pod_of, told_name, with_uid
+from tests.redoubt_operator.created import claim_of, config_of, labeled, patched, pod_of, told_name, with_uid
 from tests.redoubt_operator.password_model import GENERATED, PasswordModel, begin_with, mounted_secret
 from tests.redoubt_operator.service_model import ServiceModel
 from tests.redoubt_operator.size_model import SizeModel
@@ -402,7 +402,7 @@ class World:
             case do.LabelPod(pod=name, labels=labels):
                 if name in self.hosts:
                     host = self.hosts[name]
-                    host.pod = replace(host.pod, role_label=labels[names.LABEL_ROLE])
+                    host.pod = labeled(host.pod, labels)
             case do.AnnotatePod(pod=name) | do.ResizePod(pod=name):
                 if name in self.hosts:
                     self.hosts[name].pod = self.sizes.change(self.hosts[name].pod, action, self.now_s)

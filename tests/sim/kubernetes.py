@@ -34,7 +34,7 @@ from redoubt_operator.model.password_record import Password, PasswordRecord, Pas
 from redoubt_operator.plan.manifests.startup_config import startup_config
 from testbed.simulator.hosts import Host
 from testbed.simulator.world import World
-from tests.redoubt_operator.created import claim_of, patched, pod_of, with_uid
+from tests.redoubt_operator.created import claim_of, labeled, patched, pod_of, with_uid
 from tests.redoubt_operator.size_model import SizeModel
 
 # The longest delays until a container restarts, and until the API reports a change.
@@ -230,7 +230,7 @@ class Kubernetes:
             case do.LabelPod(pod=name, uid=uid, labels=labels):
                 if name in self.pods and self.pods[name].pod.uid == uid:
                     placed = self.pods[name]
-                    placed.pod = replace(placed.pod, role_label=labels[names.LABEL_ROLE])
+                    placed.pod = labeled(placed.pod, labels)
             case do.AnnotatePod(pod=name, uid=uid) | do.ResizePod(pod=name, uid=uid):
                 if name in self.pods and self.pods[name].pod.uid == uid:
                     placed, sizes = self.pods[name], SizeModel()

@@ -1,5 +1,6 @@
 {{- if .Values.networkPolicy.enabled }}
 {{- $name := .Values.name | default .Release.Name }}
+{{- $ports := .Files.Get "files/ports.yaml" | fromYaml }}
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -22,18 +23,12 @@ spec:
         - podSelector:
             matchLabels:
               redoubt.dev/cluster: {{ $name }}
-    - ports:
-        - port: 6379
-          protocol: TCP
-        - port: 26379
-          protocol: TCP
+    - ports: {{- toYaml $ports.clients | nindent 8 }}
         {{- if hasKey (.Values.network | default dict) "stableAddresses" }}
-        - port: 6381
-          protocol: TCP
+        {{- toYaml $ports.stableAddresses | nindent 8 }}
         {{- end }}
         {{- if .Values.expose }}
-        - port: 6380
-          protocol: TCP
+        {{- toYaml $ports.expose | nindent 8 }}
         {{- end }}
       {{- with .Values.networkPolicy.clients }}
       from: {{- toYaml . | nindent 8 }}
@@ -46,9 +41,7 @@ spec:
             matchLabels:
               app.kubernetes.io/name: redoubt-backup
       {{- end }}
-    - ports:
-        - port: 9121
-          protocol: TCP
+    - ports: {{- toYaml $ports.metrics | nindent 8 }}
       {{- with .Values.networkPolicy.metrics }}
       from: {{- toYaml . | nindent 8 }}
         # The operator always needs access to manage the cluster.

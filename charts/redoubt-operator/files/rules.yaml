@@ -173,6 +173,25 @@
 - apiGroups:
   - ''
   resources:
+  - configmaps
+  - secrets
+  verbs:
+  - delete
+- apiGroups:
+  - gateway.networking.k8s.io
+  resources:
+  - tlsroutes
+  verbs:
+  - delete
+- apiGroups:
+  - cert-manager.io
+  resources:
+  - certificates
+  verbs:
+  - delete
+- apiGroups:
+  - ''
+  resources:
   - events
   verbs:
   - list

@@ -119,6 +119,10 @@ spec:
             - name: REDOUBT_SERVER_IMAGE
               value: {{ . }}
             {{- end }}
+            {{- with .Values.imagePullSecrets }}
+            - name: REDOUBT_IMAGE_PULL_SECRETS
+              value: "{{ range $index, $secret := . }}{{ if $index }},{{ end }}{{ $secret.name }}{{ end }}"
+            {{- end }}
             {{- with .Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}

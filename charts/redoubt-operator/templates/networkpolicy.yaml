@@ -10,9 +10,8 @@ spec:
     matchLabels: {{- include "redoubt-operator.selector" . | nindent 6 }}
   policyTypes: [Ingress]
   ingress:
-    - ports:
-        - port: 8080
-          protocol: TCP
+    {{- $rule := first (.Files.Get "files/network-policy.yaml" | fromYaml).spec.ingress }}
+    - ports: {{- toYaml $rule.ports | nindent 8 }}
       {{- with .Values.networkPolicy.from }}
       from: {{- toYaml . | nindent 8 }}
       {{- end }}
@@ -24,31 +23,6 @@ metadata:
   name: {{ include "redoubt-operator.name" $ }}-bus
   namespace: {{ . }}
   labels: {{- include "redoubt-operator.labels" $ | nindent 4 }}
-spec:
-  podSelector:
-    matchExpressions:
-      - key: redoubt.dev/cluster
-        operator: Exists
-  policyTypes: [Ingress]
-  ingress:
-    - ports:
-        - port: 6379
-          protocol: TCP
-        - port: 26379
-          protocol: TCP
-        - port: 6380
-          protocol: TCP
-        - port: 6381
-          protocol: TCP
-        - port: 9121
-          protocol: TCP
-    - ports:
-        - port: 16379
-          protocol: TCP
-      from:
-        - podSelector:
-            matchExpressions:
-              - key: redoubt.dev/cluster
-                operator: Exists
+spec: {{- toYaml ($.Files.Get "files/bus-policy.yaml" | fromYaml).spec | nindent 2 }}
 {{- end }}
 {{- end }}

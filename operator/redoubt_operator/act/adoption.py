@@ -31,7 +31,8 @@ from redoubt_operator.plan.manifests.objects import owner_reference
 
 log = logging.getLogger(__name__)
 
-_KINDS: Final = {one.kind: one for one in (SECRETS, CERTIFICATES, CONFIG_MAPS, SERVICES, ROUTES, BUDGETS)}
+# To change an owner reference on OpenShift, the operator needs the permission to delete each of these kinds.
+KINDS: Final = {one.kind: one for one in (SECRETS, CERTIFICATES, CONFIG_MAPS, SERVICES, ROUTES, BUDGETS)}
 
 
 async def adopt_orphans(kube: Kube, seen: Observation) -> list[str]:
@@ -57,7 +58,7 @@ async def adopt_orphans(kube: Kube, seen: Observation) -> list[str]:
 
 def _candidates(seen: Observation) -> list[tuple[Resource, str]]:
     cluster = seen.meta.name
-    found = [(_KINDS[one.kind], one.name) for one in seen.foreign if one.is_orphan and one.kind in _KINDS]
+    found = [(KINDS[one.kind], one.name) for one in seen.foreign if one.is_orphan and one.kind in KINDS]
     for pod in () if isinstance(seen.pods, Unknown) else seen.pods:
         # A copy from `kubectl debug` has a member's labels, but another name.
         if (

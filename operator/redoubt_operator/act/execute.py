@@ -193,6 +193,7 @@ class Executor:
         may_act: Callable[[], bool],
         on_boundary: Boundary | None = None,
         listener: ReconcileListener | None = None,
+        pull_secrets: Sequence[str] = (),
     ) -> None:
         self._kube = kube
         self._pool = pool
@@ -201,6 +202,7 @@ class Executor:
         self._may_act = may_act
         self._on_boundary = on_boundary
         self._listener = listener or NullListener()
+        self._pull_secrets = pull_secrets
         self._backoff = RefusalBackoff()
 
     async def run(self, actions: Sequence[Action], observed: ObservationResult) -> list[Failure]:
@@ -304,7 +306,7 @@ class Executor:
             case RestoreCertificate():
                 return await restore_certificate(self._kube, observed.mounted, observed.seen.meta)
             case CreateClaim() | CreatePod():
-                return await create_object(self._kube, action, observed.seen.meta)
+                return await create_object(self._kube, action, observed.seen.meta, self._pull_secrets)
             case DeletePod() | DeleteClaim() | DeleteBudget() | DeleteService():
                 return await delete_object(self._kube, action, observed.seen.meta)
             case LabelPod() | AnnotatePod() | PatchClaim() | PatchMetadata():

@@ -7,9 +7,11 @@ object that has taken the name of the observed object.
 from __future__ import annotations
 
 import logging
+from collections.abc import Sequence
 from typing import Final, assert_never
 
 from redoubt_operator.act.limit_ranges import fit_to_namespace
+from redoubt_operator.act.pull_secrets import with_pull_secrets
 from redoubt_operator.kube.client import Kube
 from redoubt_operator.kube.errors import ApiError
 from redoubt_operator.kube.resources import BUDGETS, CLAIMS, PODS, SERVICES, resource_of
@@ -57,9 +59,12 @@ class NameTaken(Exception):
         self.foreign = foreign
 
 
-async def create_object(kube: Kube, action: CreateClaim | CreatePod, meta: ClusterMeta) -> bool:
+async def create_object(
+    kube: Kube, action: CreateClaim | CreatePod, meta: ClusterMeta, pull_secrets: Sequence[str] = ()
+) -> bool:
     """Create a member's Pod or volume. Raises NameTaken if another owner's object has the name."""
-    if await kube.create(await fit_to_namespace(kube, action.manifest)):
+    fitted = await fit_to_namespace(kube, action.manifest)
+    if await kube.create(await with_pull_secrets(kube, fitted, pull_secrets)):
         return True
     resource, is_ours = (PODS, is_own) if isinstance(action, CreatePod) else (CLAIMS, is_own_volume)
     name = action.manifest["metadata"]["name"]

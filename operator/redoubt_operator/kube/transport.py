@@ -54,6 +54,7 @@ class Credentials:
     server: str
     token: str | None
     tls: ssl.SSLContext  # Includes the client certificate, if any.
+    proxy: str | None
 
 
 # Called for every request with the verb, the plural, the HTTP status (0 for no response) and the seconds.
@@ -79,7 +80,8 @@ class ApiTransport:
         """Return this client's credentials, with the current token."""
         configuration = self.configuration
         header = await configuration.get_api_key_with_prefix("BearerToken", alias="authorization") or ""
-        return Credentials(configuration.host, header.partition(" ")[2] or None, self._tls)
+        token = header.partition(" ")[2] or None
+        return Credentials(configuration.host, token, self._tls, self._connections.proxy)
 
     async def request(
         self,

@@ -39,6 +39,7 @@ from redoubt_operator.model.certificate_actions import (
     SignAuthority,
     StoreCertificate,
 )
+from redoubt_operator.model.selector_tags import tags_in
 
 Lane: TypeAlias = tuple[Literal["objects", "servers", "passwords", "events"], int | str | None]
 
@@ -78,4 +79,11 @@ def lane_of(action: Action) -> Lane:
         return ("passwords", action.target.uid)
     if isinstance(action, NameWitnesses):
         return ("servers", action.target.uid)  # A failing sibling must not keep a master from its release.
+    if isinstance(action, LabelPod) and adds_tags(action):
+        return ("objects", action.uid)  # A Service needs the tags, whatever else the API server refuses.
     return ("objects" if isinstance(action, _OBJECTS) else "servers", action.shard)
+
+
+def adds_tags(action: Action) -> bool:
+    """Return whether an action gives a Pod labels that the selector of a Service already has."""
+    return isinstance(action, LabelPod) and bool(tags_in(action.labels))

@@ -102,6 +102,7 @@ DATA_PATH: Final = "/data"
 PORT_CLIENT: Final = 6379
 PORT_BUS: Final = 16379
 PORT_METRICS: Final = 9121
+PORT_OPERATOR: Final = 8080
 PORT_CONSOLE: Final = 8081
 """Bound to localhost in the operator's Pod."""
 PORT_SENTINEL: Final = 26379

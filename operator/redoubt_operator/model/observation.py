@@ -148,6 +148,7 @@ class Pod:
     shard: int | None
     serial: int | None
     role_label: str = ""
+    tags: frozenset[str] = frozenset()  # The labels of selector_tags.py that the Pod has.
     revision: str = ""  # annotation redoubt.dev/revision
     template: int = 1  # annotation redoubt.dev/template
     image: str = ""  # annotation redoubt.dev/image, or else the container's image

@@ -60,6 +60,7 @@ from redoubt_operator.model.observation import (
     Termination,
     UserSecret,
 )
+from redoubt_operator.model.selector_tags import tags_in
 from redoubt_operator.model.timestamps import seconds
 from redoubt_operator.resource import quantity
 from redoubt_operator.resource.placement import DEFAULT_ZONE_LABEL
@@ -137,6 +138,7 @@ def pod(manifest: Manifest) -> Pod:
         shard=_shard(labels),
         serial=_number(labels.get(LABEL_SERIAL)),
         role_label=labels.get(LABEL_ROLE, ""),
+        tags=tags_in(labels),
         revision=annotations.get(ANNOTATION_REVISION, ""),
         template=_number(annotations.get(ANNOTATION_TEMPLATE)) or 1,
         image=annotations.get(ANNOTATION_IMAGE) or server.get("image", ""),

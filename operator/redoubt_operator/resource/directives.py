@@ -67,6 +67,8 @@ EXTERNAL_ADDRESSES: Final = "external-addresses"
 REDIRECT_PORT: Final = "redirect-port"
 STABLE_ADDRESSES: Final = "stable-addresses"
 SERVICE_DELAY: Final = "service-propagation-delay"
+DIVERGED_SIZE: Final = "diverged-file-max-size"
+DIVERGED_SIZE_ALIAS: Final = "diverged-size-max"
 
 APPENDONLY: Final = "appendonly"
 SAVE_POINTS: Final = "3600 1 300 100 60 10000"  # The Redis default: pairs of seconds and changes.
@@ -109,7 +111,7 @@ def watched_directives(spec: ClusterSpec) -> tuple[str, ...]:
     """
     named = {HOST_NAME: ""} if advertises_hostnames(spec) else {}
     named |= {EXTERNAL_PORT: "", EXTERNAL_ADDRESSES: "", REDIRECT_PORT: "", STABLE_ADDRESSES: ""}
-    named |= dict.fromkeys((MEMORY_LIMIT, LUA_LIMIT, BACKLOG_SIZE, OUTPUT_LIMIT), "")
+    named |= dict.fromkeys((MEMORY_LIMIT, LUA_LIMIT, BACKLOG_SIZE, OUTPUT_LIMIT, DIVERGED_SIZE), "")
     named |= dict.fromkeys((user_limits.DIRECTIVE, HIDDEN, ZONE, SERVICE_DELAY), "")
     if spec.tls.mode is not TlsMode.OFF:
         named |= dict.fromkeys((PARTIAL_CHAIN, ENDPOINT_TYPE, HOST_NAME), "")

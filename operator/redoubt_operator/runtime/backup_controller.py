@@ -21,6 +21,7 @@ from typing import Any, Final
 from redoubt_operator.act.backoff import is_refusal
 from redoubt_operator.act.events import Recorder
 from redoubt_operator.act.limit_ranges import fit_to_namespace
+from redoubt_operator.act.pull_secrets import with_pull_secrets
 from redoubt_operator.kube.client import Kube
 from redoubt_operator.kube.errors import ApiError
 from redoubt_operator.kube.resources import BACKUPS, CLUSTERS, PODS, SCHEDULES, Json, Resource
@@ -63,12 +64,14 @@ class BackupController:
         may_act: Callable[[], bool],
         image: str,
         metrics: Metrics,
+        pull_secrets: tuple[str, ...] = (),
     ) -> None:
         self._kube = kube
         self._recorder = recorder
         self._namespaces = namespaces
         self._may_act = may_act
         self._image = image
+        self._pull_secrets = pull_secrets
         self._metrics = metrics
         self._health: dict[str, list[BackupHealth]] = {}  # By namespace, as last listed.
         self._tasks: dict[str, asyncio.Task[None]] = {}  # The namespaces whose step is running.
@@ -220,7 +223,8 @@ class BackupController:
     async def _create_pod(self, backup: Json, pod: Manifest) -> bool:
         """Create a backup's Pod. Return False if another owner's Pod has the name."""
         meta, name = projection.cluster_meta(backup), pod["metadata"]["name"]
-        if await self._kube.create(await fit_to_namespace(self._kube, pod)):
+        fitted = await fit_to_namespace(self._kube, pod)
+        if await self._kube.create(await with_pull_secrets(self._kube, fitted, self._pull_secrets)):
             return True
         found = await self._kube.get(PODS, meta.namespace, name, is_live=True)
         if found is None or projection.job_pod(found).owner_uid == meta.uid:

@@ -10,7 +10,7 @@ from functools import partial
 from importlib.metadata import version
 from typing import Any, Final
 
-from redoubt_operator.model.names import PORT_CONSOLE
+from redoubt_operator.model.names import PORT_CONSOLE, PORT_OPERATOR
 from redoubt_operator.resource.spec import DEFAULT_IMAGE
 
 RESYNC_S: Final = 60.0  # Every cluster is reconciled at least this often.
@@ -44,7 +44,7 @@ class Settings:
     identity: str = "redoubt-operator"  # The Lease holder's identity. In Kubernetes, the Pod's name.
     watch_namespaces: tuple[str, ...] = ()  # Empty means all namespaces.
     watch_nodes: bool = True  # Needs the optional ClusterRole.
-    http_port: int = 8080  # /metrics, /livez, /readyz
+    http_port: int = PORT_OPERATOR  # /metrics, /livez, /readyz
     http_address: str = "0.0.0.0"
     console_port: int = PORT_CONSOLE  # 0 disables the console.
     console_address: str = "localhost"  # Reachable only with `kubectl port-forward`.
@@ -52,6 +52,7 @@ class Settings:
     log_level: str = "info"
     server_image: str = DEFAULT_IMAGE  # For clusters without spec.image.
     backup_image: str = ""  # Empty means the operator's own image.
+    pull_secrets: tuple[str, ...] = ()  # For server Pods and job Pods, in each Pod's own namespace.
     kubeconfig: str | None = None  # None means the Pod's service account.
     lease: LeaseTimes = LeaseTimes()
 
@@ -69,11 +70,10 @@ def read_settings(arguments: Sequence[str], environment: Mapping[str, str]) -> S
             "--lease-retry-period must be positive and at most half of --lease-renew-deadline, "
             "which must be less than --lease-duration"
         )
-    watched = (name.strip() for name in options.watch_namespaces.split(","))
     return Settings(
         namespace=options.namespace,
         identity=options.identity,
-        watch_namespaces=tuple(name for name in watched if name),
+        watch_namespaces=_names(options.watch_namespaces),
         watch_nodes=options.watch_nodes == "yes",
         http_port=options.http_port,
         http_address=options.http_address,
@@ -82,9 +82,14 @@ def read_settings(arguments: Sequence[str], environment: Mapping[str, str]) -> S
         log_level=options.log_level,
         server_image=options.server_image or DEFAULT_IMAGE,
         backup_image=options.backup_image,
+        pull_secrets=_names(options.image_pull_secrets),
         kubeconfig=environment.get("KUBECONFIG", "~/.kube/config") if options.dev else None,
         lease=lease,
     )
+
+
+def _names(listed: str) -> tuple[str, ...]:
+    return tuple(filter(None, map(str.strip, listed.split(","))))
 
 
 def _parser(environment: Mapping[str, str]) -> argparse.ArgumentParser:
@@ -112,6 +117,10 @@ def _parser(environment: Mapping[str, str]) -> argparse.ArgumentParser:
     option("--server-image", "REDOUBT_SERVER_IMAGE", defaults.server_image, text, metavar="IMAGE")
     text = "Image for backup and restore Pods."
     option("--backup-image", "REDOUBT_BACKUP_IMAGE", "", text, "the operator's image", metavar="IMAGE")
+    text = (
+        "Comma-separated pull Secrets for server Pods and job Pods. Create them in each cluster's namespace."
+    )
+    option("--image-pull-secrets", "REDOUBT_IMAGE_PULL_SECRETS", "", text, "none", metavar="LIST")
     text = "Port for /metrics, /livez and /readyz."
     option("--http-port", "REDOUBT_HTTP_PORT", defaults.http_port, text, type=int, metavar="PORT")
     text = "Bind address for the HTTP port."

@@ -12,7 +12,7 @@ from dataclasses import replace
 from typing import Any
 
 from redoubt_operator.model.actions import Action, ApplyObject, AssignMaster, ForceFailover, Plan
-from redoubt_operator.model.lanes import lane_of
+from redoubt_operator.model.lanes import adds_tags, lane_of
 from redoubt_operator.model.tie_breaker import read_record
 
 
@@ -32,4 +32,4 @@ def urgent_part(wanted: Plan, stored: Mapping[str, Any]) -> Plan | None:
 def _restores_writes(action: Action) -> bool:
     """Keep the servers' lanes whole, because a command may depend on the commands before it."""
     is_service = isinstance(action, ApplyObject) and action.manifest["kind"] == "Service"
-    return is_service or lane_of(action)[0] == "servers"
+    return is_service or adds_tags(action) or lane_of(action)[0] == "servers"

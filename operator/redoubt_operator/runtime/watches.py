@@ -139,7 +139,12 @@ def registry(waker: Waker, kube: Kube, *, watch_nodes: bool) -> kopf.OperatorReg
     @kopf.on.login(registry=handlers)
     async def login(**_: Any) -> kopf.ConnectionInfo:
         credentials = await kube.credentials()
-        return Connection(server=credentials.server, token=credentials.token, tls=credentials.tls)
+        return Connection(
+            server=credentials.server,
+            token=credentials.token,
+            tls=credentials.tls,
+            proxy_url=credentials.proxy,
+        )
 
     @kopf.on.event(GROUP, VERSION, PLURAL, registry=handlers)
     async def cluster_changed(type: str | None, body: Body, **_: Any) -> None:

@@ -39,11 +39,20 @@ def test_the_lease_is_reached_while_a_slow_server_holds_every_other_connection()
         ("https://api.example.com", None, "http://proxy.example.com:3128"),
         ("https://api.near.example.com:6443", None, None),
         ("https://api.example.com", "http://own.example.com", "http://own.example.com"),
+        ("https://10.96.0.1:443", None, None),
+        ("https://10.112.0.1:443", None, "http://proxy.example.com:3128"),
+        ("https://[fd00:10::1]:443", None, None),
+        ("https://[fd00:11::1]:443", None, "http://proxy.example.com:3128"),
+        ("https://192.0.2.1", None, None),
+        ("https://api.example.org:6443", None, None),
+        ("https://api.example.org", None, "http://proxy.example.com:3128"),
     ],
 )
-def test_which_proxy_is_taken(monkeypatch: pytest.MonkeyPatch, server, given, expected) -> None:
-    monkeypatch.setenv("https_proxy", "http://proxy.example.com:3128")
-    monkeypatch.setenv("no_proxy", ".near.example.com")
+@pytest.mark.parametrize("scheme", ["http://", ""])
+def test_which_proxy_is_taken(monkeypatch: pytest.MonkeyPatch, scheme, server, given, expected) -> None:
+    monkeypatch.setenv("https_proxy", f"{scheme}proxy.example.com:3128")
+    exempt = ".near.example.com, 10.96.0.0/12,fd00:10::/108,192.0.2.1,api.example.org:6443,10.0.0.0/99"
+    monkeypatch.setenv("no_proxy", exempt)
 
     async def scenario() -> None:
         connections = ApiConnections(server, given, ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT))

@@ -6,8 +6,12 @@ import asyncio
 from collections.abc import Callable
 from typing import Any
 
+import pytest
+from kubernetes.aio.client import Configuration
+
+from redoubt_operator.kube.client import Kube
 from redoubt_operator.model.names import Key
-from redoubt_operator.runtime.watches import Waker, kopf_settings
+from redoubt_operator.runtime.watches import Waker, kopf_settings, registry
 from redoubt_operator.runtime.workqueue import Schedule, Workqueue
 from tests.redoubt_operator.event_loops import run
 
@@ -189,3 +193,19 @@ def test_a_new_operator_reconciles_unsettled_clusters_first() -> None:
         waker.resource(None, cluster(name="new"))
 
     assert [key.name for key in woken(events)] == ["edited", "new", "well"]
+
+
+def test_kopf_uses_the_proxy_of_the_other_requests(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("https_proxy", "http://proxy.example.com:3128")
+    monkeypatch.setenv("no_proxy", "10.96.0.0/12")
+
+    async def proxy_for(server: str) -> str | None:
+        kube = Kube(Configuration(server))
+        handlers = registry(Waker(Workqueue(nothing, 1), lambda _: []), kube, watch_nodes=False)
+        [login] = handlers._activities.get_all_handlers()
+        connection = await login.fn()
+        await kube.close()
+        return connection.proxy_url
+
+    assert run(proxy_for("https://api.example.com")) == "http://proxy.example.com:3128"
+    assert run(proxy_for("https://10.96.0.1:443")) is None

@@ -41,6 +41,17 @@ AZURE_IDENTITY_LABEL: Final = "azure.workload.identity/use"
 # The arguments of a restored job Pod would name the Pod IPs of the original cluster.
 VELERO_EXCLUDE_LABEL: Final = "velero.io/exclude-from-backup"
 GRACE_PERIOD_S: Final = 10
+# Admission policies commonly require both probes. The kernel accepts a connection however busy the job is,
+# and a job has five minutes to open its port.
+_PROGRESS_PORT: Final = {
+    "tcpSocket": {"port": names.PORT_PROGRESS},
+    "initialDelaySeconds": 5,
+    "timeoutSeconds": 5,
+}
+PROBES: Final = {
+    "readinessProbe": {**_PROGRESS_PORT, "periodSeconds": 10},
+    "livenessProbe": {**_PROGRESS_PORT, "periodSeconds": 30, "failureThreshold": 10},
+}
 
 
 class PodBuilder:
@@ -133,8 +144,8 @@ def archive_pod(
 ) -> Manifest:
     """Build the Pod that archives a cluster's writes. `sources` are addresses of members.
 
-    The revision omits the addresses, the attempt and the default resources, so that the Pod keeps running
-    while members change or the cluster scales.
+    The revision omits the addresses, the attempt, the probes and the default resources, so that the Pod keeps
+    running while members change or the cluster scales.
     """
     builder = PodBuilder("archive")
     builder.arguments += ["--every", str(archive.every_s), "--anew", str(archive.base_backup_interval_s)]
@@ -150,7 +161,9 @@ def archive_pod(
     _expect_cluster(builder, uid)
     owner = _owner(names.KIND, name, uid)
     pod = _pod(names.archive_pod_name(name), namespace, owner, builder, cluster, attempt, image)
-    settings = [pod["spec"], asdict(job_template(cluster))]
+    [container] = pod["spec"]["containers"]
+    unprobed = {name: value for name, value in container.items() if name not in PROBES}
+    settings = [{**pod["spec"], "containers": [unprobed]}, asdict(job_template(cluster))]
     revision = hashlib.sha256(json.dumps(settings, sort_keys=True).encode()).hexdigest()[:12]
     pod["metadata"]["annotations"][names.ANNOTATION_REVISION] = revision
     # The other jobs end by themselves, but this Pod's emptyDir would keep its node forever.
@@ -339,6 +352,7 @@ def _pod(
             "capabilities": {"drop": ["ALL"]},
         },
         "volumeMounts": builder.mounts,
+        **PROBES,
     }
     spec: dict[str, Any] = {
         "restartPolicy": "Never",

@@ -12,6 +12,7 @@ from redoubt_operator.model import names
 from redoubt_operator.model.certificate import CA_BUNDLE, CERTIFICATE, KEY
 from redoubt_operator.model.custom_metadata import with_metadata
 from redoubt_operator.model.observation import ClusterMeta, Manifest, Observation, Unknown
+from redoubt_operator.model.selector_tags import is_tag
 from redoubt_operator.resource import directives
 from redoubt_operator.resource.spec import ClusterSpec, Reclaim
 from redoubt_operator.resource.tls import phase_directives
@@ -175,7 +176,7 @@ def contains(live: Any, wanted: Any) -> bool:
 
 def _is_narrower(live: Mapping[str, Any], wanted: Mapping[str, Any]) -> bool:
     """Return whether a live selector has Redoubt labels that the wanted selector lacks."""
-    return any(name.startswith(f"{names.GROUP}/") for name in live.keys() - wanted.keys())
+    return any(name.startswith(f"{names.GROUP}/") or is_tag(name) for name in live.keys() - wanted.keys())
 
 
 def owned_object(

@@ -242,7 +242,7 @@ def _address_of(expose: Expose, server: Server, view: ClusterView) -> Address | 
         return (node, port) if node and port else None
     selector = names.member_selector(view.seen.meta.name, server.shard, server.serial)
     for one in _by_name(view).values():
-        if is_external(one) and one["spec"].get("selector") == selector:
+        if is_external(one) and selector.items() <= (one["spec"].get("selector") or {}).items():
             return _address(expose, one, _host_of(expose, server, view))
     return None
 

@@ -34,7 +34,7 @@ class Routing:
             return service
         was_ignoring = live is not None and bool(live.get("spec", {}).get(IGNORES_READINESS))
         selector = body["selector"]
-        selected = [one for one in self._view.servers if _is_selected(one, selector)]
+        selected = [one for one in self._view.servers if is_selected(one, selector)]
         # The API server omits a false value, so the manifest has one only to replace a true value.
         changes: dict[str, Any] = {IGNORES_READINESS: False} if was_ignoring else {}
         if names.LABEL_SERIAL in selector:
@@ -79,7 +79,8 @@ def has_failed(view: ClusterView, server: Server) -> bool:
     return any(one is not None and one.is_suspected for one in reports)
 
 
-def _is_selected(server: Server, selector: Mapping[str, str]) -> bool:
+def is_selected(server: Server, selector: Mapping[str, str]) -> bool:
+    """Return whether a selector chooses a member by its shard, serial and role."""
     labels = {
         names.LABEL_SHARD: str(server.shard),
         names.LABEL_SERIAL: str(server.serial),

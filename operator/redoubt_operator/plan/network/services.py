@@ -9,7 +9,8 @@
 A Service selects the master by the labels of one Pod, not by role. A change of master is then one write, and
 the Service never selects two Pods or none. Nodes follow a Service about 0.1 s late, so the operator writes
 the selector together with a switchover or an uncontested election. If that action fails, the next reconcile
-reverts the selector. routing.py corrects the Services where Pod readiness is wrong.
+reverts the selector. routing.py corrects the Services where Pod readiness is wrong, and unique_selectors.py
+keeps their selectors different.
 
 Source: Kubernetes documentation, "Service".
 """
@@ -29,6 +30,7 @@ from redoubt_operator.plan.network.gateway import reconcile_tls_routes
 from redoubt_operator.plan.network.routing import Routing
 from redoubt_operator.plan.network.service_settings import with_service_settings
 from redoubt_operator.plan.network.stable_addresses import address_services
+from redoubt_operator.plan.network.unique_selectors import tag_pods, with_unique_selector, without_tags
 from redoubt_operator.plan.owned.apply import apply_missing
 from redoubt_operator.resource.spec import ClusterSpec
 from redoubt_operator.resource.topology import Topology, optional_services
@@ -56,7 +58,8 @@ def reconcile_services(
 
     def completed(service: Manifest) -> Manifest:
         existing = found.get(service["metadata"]["name"])
-        return with_service_settings(routing.corrected(service, existing), spec, existing)
+        unique = with_unique_selector(routing.corrected(service, existing), view, existing)
+        return with_service_settings(unique, spec, existing)
 
     wanted = tuple(
         completed(one)
@@ -66,6 +69,7 @@ def reconcile_services(
             *address_services(spec, view, addresses, primary),
         )
     )
+    tag_pods(view, addresses, draft)
     apply_missing(_client_service_first(view, wanted, found, draft), live, view, draft)
     reconcile_tls_routes(spec, view, staying, found, draft)
 
@@ -153,7 +157,7 @@ def _primary_selector(view: ClusterView, draft: Draft, found: Mapping[str, Manif
     if server is not None:
         return names.member_selector(cluster, server.shard, server.serial)
     live = found.get(names.primary_service_name(cluster), {}).get("spec", {}).get("selector") or {}
-    return live if names.LABEL_SERIAL in live else names.member_selector(cluster, ONLY_SHARD, 0)
+    return without_tags(live) if names.LABEL_SERIAL in live else names.member_selector(cluster, ONLY_SHARD, 0)
 
 
 def _next_master(view: ClusterView, draft: Draft) -> Server | None:

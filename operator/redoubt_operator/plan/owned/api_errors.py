@@ -29,6 +29,7 @@ HINTS: Final = (
     (SECOND_BUDGET, "Delete your own PodDisruptionBudget, or exclude the cluster's Pods from its selector."),
     ("per Container is", "Keep spec.resources within the namespace's LimitRange."),
     ("per PersistentVolumeClaim is", "Keep spec.storage.size within the namespace's LimitRange."),
+    ("cannot set an ownerRef", "Grant the operator's ServiceAccount `delete` (see manifests/rbac.yaml)."),
     ('" cannot ', "Grant this permission to the operator's ServiceAccount (see manifests/rbac.yaml)."),
 )
 DEFAULT_HINT: Final = "Correct the reported field in the spec."

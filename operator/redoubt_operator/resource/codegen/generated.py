@@ -8,6 +8,8 @@
     charts/redoubt-cluster/values.schema.json              the spec as a schema for chart values
     docs/reference/api*.md                                 the API reference
     docs/reference/blockers.md                             the blockers, from model/blockers.py
+    NetworkPolicies in manifests/ and in the charts        from model/network_flows.py
+    docs/getting-started/installation.md                   only the table of those flows
 
 tests/charts checks that the files are current. The chart's schema omits CEL rules and Kubernetes extensions,
 which the API server enforces. Unlike the CRD, the chart's schema forbids unknown fields, so a misspelled
@@ -24,6 +26,7 @@ from redoubt_operator.dashboards.cluster import cluster
 from redoubt_operator.dashboards.fleet import fleet
 from redoubt_operator.dashboards.member import member
 from redoubt_operator.model import names
+from redoubt_operator.resource.codegen import network_policies
 from redoubt_operator.resource.codegen.api_reference import backup_reference, reference, user_reference
 from redoubt_operator.resource.codegen.backup_crds import print_backup_crds
 from redoubt_operator.resource.codegen.blocker_reference import blocker_reference
@@ -68,6 +71,21 @@ def generated(root: Path) -> dict[Path, str]:
         root / "docs/reference/api-users.md": user_reference(),
         root / "docs/reference/blockers.md": blocker_reference(),
         **dashboards,
+        **_network_files(root),
+    }
+
+
+def _network_files(root: Path) -> dict[Path, str]:
+    installation = root / "docs/getting-started/installation.md"
+    return {
+        root / "manifests/network-policy.yaml": network_policies.operator_policy(),
+        root / "charts/redoubt-operator/files/network-policy.yaml": network_policies.operator_policy(),
+        root / "manifests/bus-policy.yaml": network_policies.bus_policy(),
+        root / "charts/redoubt-operator/files/bus-policy.yaml": network_policies.bus_policy(),
+        root / "manifests/default-deny/clusters.yaml": network_policies.cluster_allowances(),
+        root / "manifests/default-deny/operator.yaml": network_policies.operator_allowances(),
+        root / "charts/redoubt-cluster/files/ports.yaml": network_policies.cluster_chart_ports(),
+        installation: network_policies.with_flow_table(installation.read_text()),
     }
 
 

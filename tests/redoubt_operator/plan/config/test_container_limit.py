@@ -6,6 +6,7 @@ import pytest
 
 from redoubt_operator.model.actions import SetConfig
 from redoubt_operator.plan.config.directive_values import is_applied
+from tests.redoubt_operator.plan.network.test_stable_addresses import report
 from tests.redoubt_operator.views import pod_uids
 from tests.redoubt_operator.world import World, running
 
@@ -73,3 +74,28 @@ def test_a_limit_for_other_clients_leaves_the_replica_class_to_the_operator():
     (reported,) = values(world, OUTPUT)
     assert is_applied(OUTPUT, f"pubsub 1mb 0 0 replica {973 * MIB} 0 0", reported)
     assert world.condition("ConfigApplied") == "True"
+
+
+EPHEMERAL = {"resources": {"limits": {"memory": "4Gi", "ephemeral-storage": "1Gi"}}}
+DIVERGED = "diverged-file-max-size"
+
+
+def test_the_diverged_files_of_an_empty_dir_stay_within_its_storage_limit():
+    world, sizes = running(EPHEMERAL), []
+    for kept in range(10):
+        report(world, world.hosts, diverged_files=",".join(f"diverged-{one}.rdb" for one in range(kept)))
+        world.converge()
+        sizes += map(int, values(world, DIVERGED))
+    assert sizes[:3] == [512 * MIB, 128 * MIB, 64 * MIB] and sum(sizes) < 768 * MIB
+
+
+@pytest.mark.parametrize(
+    "spec",
+    [
+        {"resources": {"limits": {"memory": "4Gi"}}},
+        {**EPHEMERAL, "storage": {"size": "8Gi"}},
+        {**EPHEMERAL, "config": {"diverged-size-max": "2gb"}},
+    ],
+)
+def test_other_servers_keep_their_limit_for_diverged_files(spec):
+    assert values(running(spec), DIVERGED) == {""}

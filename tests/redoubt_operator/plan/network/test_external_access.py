@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from redoubt_operator.model.actions import SetConfig
+from redoubt_operator.plan.network.unique_selectors import without_tags
 from redoubt_operator.resource.expose import (
     GATEWAY_MISSING,
     GATEWAY_TLS,
@@ -27,7 +28,7 @@ def external(world: World) -> dict[str, dict[str, str]]:
     return {
         name: {
             word.removeprefix("redoubt.dev/"): value
-            for word, value in one["spec"]["selector"].items()
+            for word, value in without_tags(one["spec"]["selector"]).items()
             if word != "redoubt.dev/cluster"
         }
         for (kind, name), one in world.objects.items()

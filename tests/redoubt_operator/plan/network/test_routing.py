@@ -8,6 +8,7 @@ import pytest
 
 from redoubt_operator.model import names
 from redoubt_operator.model.observation import Observation, Unknown
+from redoubt_operator.model.selector_tags import tag_labels
 from redoubt_operator.observe.projection import host_node
 from tests.redoubt_operator.world import SMALL, World
 
@@ -54,6 +55,7 @@ class Kubelets(World):
             if spec["selector"].items()
             <= {
                 **names.member_selector("demo", pod.shard, pod.serial),
+                **tag_labels(pod.tags, "demo"),
                 names.LABEL_ROLE: pod.role_label,
             }.items()
         }

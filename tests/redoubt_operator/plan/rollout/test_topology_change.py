@@ -9,6 +9,7 @@ import pytest
 from redoubt_operator.model.actions import ApplyObject, CreatePod, ForceFailover, Handover, SetConfig
 from redoubt_operator.model.observation import ConfigRefusal
 from redoubt_operator.model.sample import Sample
+from redoubt_operator.plan.network.unique_selectors import without_tags
 from redoubt_operator.plan.rollout.topology_change import next_topology_step
 from redoubt_operator.resource.spec import InvalidSpec, read_spec
 from redoubt_operator.resource.topology import ONE_SHARD
@@ -24,7 +25,7 @@ SENTINEL = {"sentinel-port": "26379", "sentinel-master-name": "demo"}
 
 def leads_to(world: World, service: str) -> dict[str, str]:
     """The labels by which a Service selects, without the cluster's."""
-    selector = world.objects["Service", service]["spec"]["selector"]
+    selector = without_tags(world.objects["Service", service]["spec"]["selector"])
     return {
         name.removeprefix("redoubt.dev/"): value for name, value in selector.items() if "cluster" not in name
     }
