@@ -2,7 +2,7 @@
 
 Creating a Pod is always safe and needs no complete view. A Pod for an existing volume takes the volume's
 serial, because the same member returns. Removing a Pod requires a serving master, a complete view and synced
-replicas that stay.
+replicas that stay. Removing its volume also requires a snapshot on the master.
 
 A shard without replicas gets a temporary replica when its only Pod is outdated or on a cordoned node, so that
 a switchover can precede the deletion. A synchronous shard gets one if its writes need every replica.
@@ -17,10 +17,12 @@ from typing import Final
 from redoubt_operator.model import names
 from redoubt_operator.model.actions import CreateClaim, CreatePod, DeleteClaim
 from redoubt_operator.model.blockers import BlockerReason
+from redoubt_operator.model.file_actions import SaveSnapshot
 from redoubt_operator.model.observation import Claim
 from redoubt_operator.plan.auth.passwords import is_record_ours
+from redoubt_operator.plan.config.directive_values import is_applied
 from redoubt_operator.plan.core.deletion_hints import retained_volumes_hint
-from redoubt_operator.plan.core.draft import SOON_S, WAITING_S, Blocker, Draft, pod_deletion
+from redoubt_operator.plan.core.draft import SOON_S, WAITING_S, Blocker, Draft, pod_deletion, target
 from redoubt_operator.plan.core.messages import named
 from redoubt_operator.plan.core.pinned_members import pinned_during_drain
 from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Shard, matches_storage
@@ -29,6 +31,7 @@ from redoubt_operator.plan.manifests import objects, pods
 from redoubt_operator.plan.manifests.pods import GRACE_PERIOD_S
 from redoubt_operator.plan.owned.disruption_budgets import allows_eviction
 from redoubt_operator.plan.owned.volumes import attainable_size
+from redoubt_operator.resource.directives import live_directives
 from redoubt_operator.resource.spec import ClusterSpec
 
 RETURN_GRACE_S: Final = 30.0  # How long to wait for a terminating Pod beyond its grace period.
@@ -217,7 +220,7 @@ def remove_surplus_member(spec: ClusterSpec, view: ClusterView, shard: Shard, dr
         return
     if len(shard.staying) <= wanted:
         if len(shard.staying) == wanted and len(shard.healthy_replicas) == wanted - 1:
-            _delete_volumes(shard, draft)
+            _delete_volumes(spec, shard, draft)
         return
     victim = _surplus(spec, view, shard, wanted)
     if victim is None:
@@ -271,7 +274,17 @@ def spread_of(view: ClusterView, servers: Iterable[Server]) -> tuple[int, int]:
     return len({zone_of(view, one) for one in placed}), len({one.pod.node for one in placed})
 
 
-def _delete_volumes(shard: Shard, draft: Draft) -> None:
+def _delete_volumes(spec: ClusterSpec, shard: Shard, draft: Draft) -> None:
+    """A full sync writes no snapshot, so a removed member's volume may have the only one."""
+    master = shard.master
+    takes_snapshots = spec.storage is not None and not is_applied("save", live_directives(spec)["save"], "")
+    status = master.status if master is not None and master.pod.claim and takes_snapshots else None
+    if master is not None and status is not None and status.saves == 0 and shard.unmounted:
+        draft.requeue(WAITING_S)
+        if not status.saving and not status.write_error:  # The server repeats a failed save by itself.
+            because = f"Saving a snapshot on Pod {master.pod.name} before an unused volume is deleted."
+            draft.do(SaveSnapshot(target(master), because, shard.index), WAITING_S)
+        return
     for claim in shard.unmounted:
         because = (
             f"Deleted PersistentVolumeClaim {claim.name} of a removed member. All remaining members are in "
