@@ -145,6 +145,8 @@ def _update_shard(
         draft.block(_trial_runs(unproven[0], now_s))
         return
     replicas = [one for one in ready if is_outdated(view, one)]
+    if not replicas and shard.is_empty and is_outdated(view, master):
+        replicas = [master]  # Without slots, a master cannot switch over. The slots wait for its update.
     if replicas:
         granted = next((one for one in replicas if is_eviction_pending(view, shard, one)), None)
         victim = max(replicas, key=lambda one: (flaw_of(spec, view, shard, one) is not None, one.serial))

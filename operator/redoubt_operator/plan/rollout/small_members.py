@@ -77,14 +77,16 @@ def report_small_members(spec: ClusterSpec, view: ClusterView, draft: Draft) -> 
 
 
 def _is_admitted_small(spec: ClusterSpec, view: ClusterView, server: Server, now_s: float) -> bool:
-    """Return whether a Pod of the wanted revision lacks memory under a limit that the spec has not set."""
+    """Return whether a Pod of the wanted revision may lack memory, under a limit that the spec lacks."""
     pod, last = server.pod, server.pod.container.last_termination
     if pod.revision != view.revision or pod.memory_limit_bytes in (None, memory_limit_bytes(spec)):
         return False
     if not server.is_staying or pod.resize_revision:
         return False
     has_crashed = last is not None and lacked_memory(last) and bool(crash_reason(view, server, now_s))
-    return has_crashed or lacks_room(spec, view.shards[server.shard], pod.memory_limit_bytes)
+    shard = view.shards[server.shard]
+    is_joining = shard.is_empty and not shard.is_leaving  # Its slots may be waiting for headroom.
+    return has_crashed or is_joining or lacks_room(spec, shard, pod.memory_limit_bytes)
 
 
 def _can_lead(spec: ClusterSpec, view: ClusterView, shard: Shard, replica: Server) -> bool:

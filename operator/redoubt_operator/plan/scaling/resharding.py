@@ -356,7 +356,7 @@ def _plan_moves(
             Blocker(
                 BlockerReason.NO_HEADROOM,
                 full,
-                "Delete keys, raise the memory limit, or keep more shards.",
+                "Delete keys, raise the memory limit in spec.resources, or keep more shards in spec.shards.",
             )
         )
         return journal
