@@ -34,6 +34,7 @@ class Seen:
         self.was_unsynced_replica = replication.is_replica and not replication.is_synced
         self.has_own_writes = replication.has_own_writes and any(map(len, cluster.state.keyspaces))
         self.is_syncing = replication.is_syncing
+        self.offset = replication.offset
 
 
 class Invariants:
@@ -47,6 +48,7 @@ class Invariants:
         self.newest: set[str] = set()
         self._nominees: set[str] = set()  # the node IDs that those members have named as their successors
         self.successions = 0
+        self._inherited: dict[str, int] = {}  # By node ID: the offset at its promotion.
         self._seen: dict[str, Seen] = {}
         self._watches_writers = False
         self.prefix = ""  # Only the addresses with this prefix belong to the cluster.
@@ -74,12 +76,12 @@ class Invariants:
 
     def _one_writer(self, address: str, cluster: Cluster) -> None:
         slots = writable_slots(cluster, self.world.hosts[address].clock.read(self.world.now_ms))
-        if not slots:
+        if not slots or cluster.state.replication.is_standby:
             return
         for other, host in self.world.hosts.items():
             if other == address or host.node is None or host.is_frozen or not other.startswith(self.prefix):
                 continue
-            theirs = host.node.state.cluster
+            theirs = None if host.node.state.replication.is_standby else host.node.state.cluster
             if isinstance(theirs, Cluster) and slots & writable_slots(
                 theirs, host.clock.read(self.world.now_ms)
             ):
@@ -101,12 +103,19 @@ class Invariants:
             self.successions += 1
             node_id = cluster.topology.myself.node_id
             is_excused = address in self.newest or node_id in self._nominees
+            self._inherited[node_id] = before.offset
             self.newest.discard(address)
             self._nominees.discard(node_id)
             assert is_excused or not before.was_unsynced_replica, f"{address} succeeds without a synced copy"
         if seen.is_syncing and not before.is_syncing and before.has_own_writes:
             kept = [path for path in host.disk if "/diverged-" in path]
-            assert kept, f"{address} drops writes of its own without keeping them"
+            assert kept or self._was_idle(cluster), f"{address} drops writes of its own without keeping them"
+
+    def _was_idle(self, cluster: Cluster) -> bool:
+        """Return whether a former master's successor was promoted with all writes, and lacked only PINGs."""
+        master = cluster.topology.myself.master
+        inherited = self._inherited.get(master.node_id, -1) if master else -1
+        return inherited >= cluster.state.replication.last_write_offset()
 
     def _one_owner(self, address: str, cluster: Cluster) -> None:
         if not is_serving(cluster):

@@ -152,7 +152,7 @@ class OperatorModel:
         while self.has_api:
             changes, notices = self.kubernetes.changes, self._notices
             seen = yield from self._look()
-            wanted = plan(self.spec, seen, self.world.now_ms / 1000)
+            wanted = self._plan(seen)
             self.reconciles += 1
             is_paused = self._pause_ms and (wanted.actions or wanted.status is not None)
             if is_paused:
@@ -176,6 +176,9 @@ class OperatorModel:
                     break
                 yield self.idle_poll_ms
             yield self.queue_ms
+
+    def _plan(self, seen: Observation) -> do.Plan:
+        return plan(self.spec, seen, self.world.now_ms / 1000)
 
     # Observing.
 

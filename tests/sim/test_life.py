@@ -15,17 +15,19 @@ from testbed.simulator.timed import POINTS
 from tests.marks import SLOW_MODULE
 from tests.sim.life import runs
 from tests.sim.life.audit import tokens_in
-from tests.sim.life.broken_rules import ROOT, RULES, BrokenRule
+from tests.sim.life.broken_rules import CHANGE_RULES, ROOT, RULES, BrokenRule
 from tests.sim.life.clients import Clients
 from tests.sim.life.cluster import Cluster
 from tests.sim.life.layout import Layout, layout_of
 from tests.sim.life.model import SHAPES, Journal, Write
 from tests.sim.life.runs import (
+    CHANGE_SEED_MIN,
     FAULTS_MAX,
     RESHARDING_FAULTS,
     RESHARDING_SEED_MIN,
     SITE_SEED_MIN,
     Outcome,
+    completing_seeds,
     draw,
     play,
     shrink,
@@ -42,6 +44,18 @@ LONG_RUN = range(3_000)
 @pytest.mark.parametrize("seed", [*range(1, 5), *(RESHARDING_SEED_MIN + one for one in (2, 8, 13))])
 def test_a_random_life_passes_all_checks(seed: int) -> None:
     assert play(draw(seed)).violation is None
+
+
+@pytest.mark.parametrize("seed", [CHANGE_SEED_MIN + one for one in (3, 7, 31, 62)])
+def test_a_random_life_with_changes_of_the_spec_passes_all_checks(seed: int) -> None:
+    assert play(draw(seed)).violation is None
+
+
+def test_the_long_run_with_changes_draws_every_pair_of_all_steps() -> None:
+    seeds = range(CHANGE_SEED_MIN, CHANGE_SEED_MIN + 2_000)
+    drawn = [draw(seed) for seed in (*seeds, *completing_seeds(seeds))]
+    assert {one.name for steps in drawn for one in steps[1:]} == KINDS.keys() - {"observe"}
+    assert undrawn_pairs(drawn) == []
 
 
 def test_the_long_run_draws_every_pair_of_steps_and_overlaps_seven_faults() -> None:
@@ -67,13 +81,13 @@ def test_the_long_run_draws_every_pair_of_operations_and_faults(first: int, oper
 
 
 def test_a_pair_with_a_repair_between_its_steps_is_not_drawn() -> None:
-    missing = undrawn_pairs([[Step("kill"), Step("lag"), Step("repair"), Step("drain")]])
+    missing = undrawn_pairs([[Step("cluster"), Step("kill"), Step("lag"), Step("repair"), Step("drain")]])
     assert ("kill", "lag") not in missing
     assert {("lag", "kill"), ("lag", "drain")} <= set(missing)
 
 
 def test_steps_survive_their_text_form() -> None:
-    for seed in range(50):
+    for seed in (*range(50), *range(CHANGE_SEED_MIN, CHANGE_SEED_MIN + 50)):
         steps = draw(seed)
         assert [parse_step(str(one)) for one in steps] == steps
         assert layout_of(steps[0]).step() == steps[0]
@@ -90,7 +104,7 @@ def test_shrinking_keeps_only_what_the_same_check_needs(monkeypatch: pytest.Monk
     assert list(map(str, fewest)) == ["cluster", "kill scope=shard"]
 
 
-@pytest.mark.parametrize("rule", RULES, ids=lambda rule: rule.name)
+@pytest.mark.parametrize("rule", [*RULES, *CHANGE_RULES], ids=lambda rule: rule.name)
 def test_a_broken_rule_still_applies_to_the_source(rule: BrokenRule) -> None:
     source = (ROOT / rule.path).read_text()
     assert source.count(rule.old) == 1

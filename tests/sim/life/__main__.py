@@ -19,7 +19,7 @@ from itertools import count, islice
 from pathlib import Path
 
 from testbed.simulator.hash_seed import pin_hash_seed
-from tests.sim.life.runs import draw, play, shrink, undrawn_pairs
+from tests.sim.life.runs import completing_seeds, draw, play, shrink, undrawn_pairs
 from tests.sim.life.steps import KINDS
 from tests.sim.life.transcripts import replay, transcript_of
 
@@ -40,6 +40,7 @@ def main() -> None:
         metavar="STEP",
         help="Skip seeds without any of these steps.",
     )
+    add("--all-pairs", action="store_true", help="Add later seeds until every pair of steps is drawn.")
     add("--no-shrink", action="store_true", help="Print only one line for each failed seed.")
     add("--stop", action="store_true", help="Stop at the first failure.")
     add("--porcupine", action="store_true", help="Also check synchronous shards with Porcupine.")
@@ -80,7 +81,8 @@ def _seeds(options: argparse.Namespace) -> Iterator[int]:
 
 def _check_seeds(options: argparse.Namespace) -> int:
     failures, overlaps, deliveries, runs = Counter[str](), Counter[int](), 0, []
-    for seed in options.only or islice(_seeds(options), options.seeds):
+    seeds = options.only or list(islice(_seeds(options), options.seeds))
+    for seed in [*seeds, *(completing_seeds(seeds) if options.all_pairs else ())]:
         runs.append(steps := draw(seed))
         outcome = play(steps, options.porcupine)
         deliveries += outcome.deliveries

@@ -21,6 +21,7 @@ from testbed.simulator.hosts import Host
 from tests.sim.kubernetes import Placed
 from tests.sim.life.cluster import Cluster
 from tests.sim.life.disturbances import NEVER, Disturbance, Disturbances, Effect
+from tests.sim.life.layout import Layout, weakest
 from tests.sim.life.model import Journal, Write, tokens_of
 from tests.sim.life.script import Violation
 
@@ -57,9 +58,10 @@ class Audit:
 
     def __init__(self, cluster: Cluster, disturbances: Disturbances, journals: list[Journal]) -> None:
         self.cluster, self.disturbances, self.journals = cluster, disturbances, journals
-        self.world, self.layout = cluster.world, cluster.layout
+        self.world = cluster.world
         # A person has given up a proof, so the status must report a loss that it cannot rule out.
         self.is_loss_accepted = False
+        self._synchronous_ms = 0  # Since when the cluster has been synchronous.
         self._replicated: set[Write] = set()
         self._witnessed: set[Write] = set()
         self._destroyed: dict[Write, int] = {}  # with the time at which the last copy ended
@@ -71,6 +73,15 @@ class Audit:
         self._ran_ms: dict[object, int] = {}
         self._ran_with_operator: dict[object, bool] = {}
         self.world.exit_listeners.append(self._note_exit)
+
+    @property
+    def layout(self) -> Layout:
+        """The promises that have held throughout the run."""
+        return weakest(self.cluster.all_layouts)
+
+    def forget_observations(self) -> None:
+        """Note that the status, and with it all that the operator has seen, is gone."""
+        self._witnessed, self._observed_since_ms = set(), {}
 
     def history_of(self, address: str, journal: Journal) -> bytes:
         """Return the journal in the memory of a member, which is empty if the member does not run."""
@@ -85,11 +96,13 @@ class Audit:
     def sample(self) -> None:
         """Note which writes every member has, and which writes the operator must know of."""
         self._sample_processes()
+        is_synchronous = self.cluster.layout.is_synchronous
+        self._synchronous_ms = min(self._synchronous_ms, self.world.now_ms) if is_synchronous else NEVER
         for journal in self.journals:
             histories = [self.history_of(one.address, journal) for one in self.cluster.pods_of(journal.shard)]
             self._sample_dropped(journal)
             self._sample_late_replies(journal)
-            is_complete = len(histories) > self.layout.replicas
+            is_complete = len(histories) > self.cluster.layout.replicas
             for write in reversed(journal.acknowledged):
                 if write in self._witnessed or write.acknowledged_ms < self.world.now_ms - 2 * NOTICE_MS:
                     break
@@ -155,8 +168,10 @@ class Audit:
 
     def _may_destroy(self) -> bool:
         """Return whether the current disturbances can destroy the last copy of a write in this spec."""
-        layout, causes = self.layout, self.disturbances.unsettled()
+        layout, causes = self.cluster.layout, self.disturbances.unsettled()
         if layout.volumes == "none" or (layout.volumes == "local" and self.cluster.removed):
+            return True
+        if layout.persistence == "none":
             return True
         if layout.persistence == "aof":
             return layout.durability != "fsync" and any(one.effect is Effect.MACHINE for one in causes)
@@ -169,8 +184,10 @@ class Audit:
         running = [one.disk for one in self.world.hosts.values() if one.node is not None]
         running += [disk for claim, disk in kubernetes.volumes.values() if claim.uid in stranded]
         disks = [disk for disk in self.world.disks if not any(disk is one for one in running)]
-        suffix = "appendonly" if self.layout.persistence == "aof" else "dump.rdb"
-        files = [(path, data) for disk in disks for path, data in disk.items() if suffix in path]
+        names = {"appendonly" if one.persistence == "aof" else "dump.rdb" for one in self.cluster.all_layouts}
+        files = [
+            (path, data) for disk in disks for path, data in disk.items() if any(it in path for it in names)
+        ]
         return [tokens_in(data) if path.endswith(".aof") else data for path, data in files]
 
     # At the end.
@@ -196,7 +213,7 @@ class Audit:
     def check_losses(self, journal: Journal, lost: list[Write]) -> None:
         """Check that the manual allows each loss, and that the status reports it."""
         for write in lost:
-            if write in self._replicated or self.layout.is_synchronous:
+            if write in self._replicated or write.sent_ms >= self._synchronous_ms:
                 if write not in self._destroyed:
                     raise Violation("loss", f"{write} is lost, although a copy always existed")
             elif not self._was_at_risk(write):
@@ -215,7 +232,8 @@ class Audit:
 
     def _was_at_risk(self, write: Write) -> bool:
         causes = [one for one in self.disturbances.history if one.settled_ms >= write.sent_ms]
-        if self.layout.replicas == 0:
+        has_replicas = [one.replicas > 0 for one in self.cluster.all_layouts]
+        if not any(has_replicas) or (not all(has_replicas) and write in self._destroyed):
             return write in self._destroyed
 
         def stops_master(one: Disturbance) -> bool:
@@ -243,9 +261,10 @@ class Audit:
         return behind_ms > STALE_MS and not any(one.disk for one in self.disturbances.history)
 
     def _reason_to_report(self, journal: Journal, write: Write) -> str:
-        if self.layout.is_synchronous:
+        if write.sent_ms >= self._synchronous_ms:
             return "the shard is synchronous"
-        if write is journal.acknowledged[0] and self.layout.persistence == "none":
+        is_volatile = all(one.persistence == "none" for one in self.cluster.all_layouts)
+        if write is journal.acknowledged[0] and is_volatile:
             return "the shard has restarted empty"
         if write in self._dropped:
             return "its master has dropped it without a restart"

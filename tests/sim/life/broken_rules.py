@@ -1,4 +1,4 @@
-"""Measure the simulation: break one failover rule at a time, and count the rules for which a seed fails.
+"""Measure the simulation: break one rule at a time, and count the rules for which a seed fails.
 
     python -m tests.sim.life.broken_rules [--seeds 300] [NAME ...]
 
@@ -19,6 +19,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+from tests.sim.life.runs import CHANGE_SEED_MIN
+
 ROOT: Final = Path(__file__).parents[3]
 CAUGHT_MIN: Final = 27
 FAILED_SEED: Final = re.compile(r"^Seed (\d+): (.*)", re.MULTILINE)
@@ -27,7 +29,8 @@ GATE: Final = "server/redoubt/cluster/failover/write_gate.py"
 LEASE: Final = "server/redoubt/cluster/failover/witness_lease.py"
 CLUSTER: Final = "server/redoubt/cluster/"
 REPLICATION: Final = "server/redoubt/replication/"
-PLANNER: Final = "operator/redoubt_operator/plan/failover/"
+PLAN: Final = "operator/redoubt_operator/plan/"
+PLANNER: Final = PLAN + "failover/"
 
 
 @dataclass(frozen=True, slots=True)
@@ -221,22 +224,82 @@ RULES: Final = (
     ),
 )
 
+# Each of these reverts the fix of a fault that a changed spec has shown. The simulation must catch them all.
+CHANGE_RULES: Final = (
+    BrokenRule(
+        "the-old-aof-is-loaded",
+        "server/redoubt/startup/start.py",
+        "newest(configured, other) if config.await_role else configured",
+        "configured",
+        seed=3_000_007,
+    ),
+    BrokenRule(
+        "the-admitted-limit-is-ignored",
+        PLAN + "rollout/member_proof.py",
+        "if shortage is None or member",
+        "if True or member",
+        seed=3_000_031,
+    ),
+    BrokenRule(
+        "a-new-volume-needs-no-trial",
+        PLAN + "owned/volumes.py",
+        "return is_moving and bool(",
+        "return False and bool(",
+        seed=3_000_062,
+    ),
+    BrokenRule(
+        "a-promotion-is-a-proof",
+        PLAN + "core/view.py",
+        "if one is self.master or one is oldest)",
+        "if one is self.master)",
+        seed=3_002_007,
+    ),
+    BrokenRule(
+        "a-small-member-stays",
+        PLAN + "rollout/small_members.py",
+        "if admission is None or",
+        "if True or",
+        seed=3_000_031,
+    ),
+    BrokenRule(
+        "a-new-shard-keeps-its-master",
+        PLAN + "rollout/rolling_update.py",
+        "if not replicas and shard.is_empty and",
+        "if False and",
+        seed=3_003_135,
+    ),
+    BrokenRule(
+        "current-needs-only-ready",
+        PLAN + "status/verdict.py",
+        "reconciling or _idle(",
+        "(reconciling if ready.status != TRUE else None) or _idle(",
+        seed=3_000_001,
+    ),
+    BrokenRule(
+        "a-full-quota-fails-an-update",
+        PLAN + "rollout/passing_refusals.py",
+        "if len(lasting) == len(view.seen.api_refusals):",
+        "if True:",
+        seed=3_000_124,
+    ),
+)
+
 
 def main() -> None:
-    parser = argparse.ArgumentParser(
-        description="Count the broken failover rules that the simulation catches."
-    )
+    parser = argparse.ArgumentParser(description="Count the broken rules that the simulation catches.")
     parser.add_argument("names", nargs="*", metavar="NAME", help="Break only these rules.")
     parser.add_argument("--seeds", type=int, default=300, help="Number of seeds to try for each rule.")
     options = parser.parse_args()
-    rules = [one for one in RULES if one.name in options.names or not options.names]
-    caught = 0
+    rules = [one for one in (*RULES, *CHANGE_RULES) if one.name in options.names or not options.names]
+    survivors = []
     for rule in rules:
-        verdict = first_failure(rule, [rule.seed, *range(options.seeds)])
-        caught += bool(verdict)
+        first = CHANGE_SEED_MIN if rule in CHANGE_RULES else 0
+        verdict = first_failure(rule, [rule.seed, *range(first, first + options.seeds)])
+        survivors += [] if verdict else [rule]
         print(f"{rule.name}: {verdict or 'SURVIVED'}", flush=True)
-    print(f"The simulation catches {caught} of {len(rules)} broken rules.")
-    raise SystemExit(int(len(rules) - caught > len(RULES) - CAUGHT_MIN))
+    print(f"The simulation catches {len(rules) - len(survivors)} of {len(rules)} broken rules.")
+    has_failed = len(survivors) > len(RULES) - CAUGHT_MIN or any(one in CHANGE_RULES for one in survivors)
+    raise SystemExit(int(has_failed))
 
 
 def first_failure(rule: BrokenRule, seeds: list[int]) -> str:

@@ -5,18 +5,19 @@ The step `fill` adds large scattered keys. The checks read the memory of the ser
 
 from __future__ import annotations
 
-from itertools import count
+import itertools
+from random import Random
 from typing import Final
 
 from redoubt.cluster.slots import key_slot
 from redoubt.data.keyspace.memory import used_memory
-from redoubt_operator.resource.autoscaling import ShardBounds
 from tests.sim.life.cluster import Cluster
 from tests.sim.life.layout import MAXMEMORY_MAX
 from tests.sim.life.scattered import PREFIX, Scattered
 
 BALLAST: Final = PREFIX + b"ballast:"
 VALUE: Final = bytes(32 * 1024)
+LOADED_KEYS: Final = 96
 # The manual promises growth above 80% of maxmemory. The margin covers the difference between two measures.
 PRESSURE_PERCENT: Final = 82
 
@@ -26,7 +27,7 @@ class Capacity:
 
     def __init__(self, cluster: Cluster, scattered: Scattered) -> None:
         self.cluster, self.scattered = cluster, scattered
-        self._keys = (BALLAST + b"%d" % number for number in count())
+        self._keys = (BALLAST + b"%d" % number for number in itertools.count())
 
     def fill(self, percent: int) -> None:
         """Add keys until each master uses this share of its maxmemory."""
@@ -36,10 +37,20 @@ class Capacity:
             keys += [next(own) for _ in range((maxmemory * percent // 100 - used_bytes) // len(VALUE))]
         self.scattered.change(keys, VALUE)
 
+    def load(self) -> None:
+        """Give each shard too much data for a tiny Pod or volume, even after a scale-out."""
+        count, random = LOADED_KEYS * self.cluster.shards, Random(self.cluster.layout.seed)
+        self.scattered.change([PREFIX + b"load:%d" % one for one in range(count)], random.randbytes(4096))
+
+    def delete_ballast(self) -> None:
+        self.scattered.change([key for key in self.scattered.values if key.startswith(BALLAST)], None)
+
     def release(self) -> None:
         """Delete the ballast, and leave the autoscaler only one shard."""
-        self.scattered.change([key for key in self.scattered.values if key.startswith(BALLAST)], None)
-        self.cluster.bound_shards(ShardBounds(1, 1))
+        self.delete_ballast()
+        self.cluster.edit(
+            autoscaling={**self.cluster.manifest["autoscaling"], "shards": {"min": 1, "max": 1}}
+        )
 
     def unanswered_pressure(self) -> str:
         """Describe a full master for which the autoscaler could still add memory or shards, or return ""."""

@@ -95,7 +95,7 @@ class Clients:
         self.forms: list[str] = ["plain"]
         self.active_since_ms = 0
         self._served: set[Placed] = set()
-        if cluster.layout.topology == "Replicated":
+        if cluster.layout.topology == "Replicated" or cluster.layout.may_change:
             self._loop(None, None)
 
     def set_workload(self, mode: str, forms: list[str]) -> None:
@@ -154,7 +154,8 @@ class Clients:
         if placed is not None and placed.is_gone:
             return
         journals = self.journals_of(0 if placed is None else placed.pod.shard)
-        if self.mode == "idle" or not journals:
+        has_service = self.cluster.layout.topology == "Replicated"
+        if self.mode == "idle" or not journals or not (placed or has_service):
             again(PAUSE_MS[1], connection)
             return
         if connection is None or connection.end.is_closed:

@@ -14,17 +14,32 @@ from typing import Any, Final
 from redoubt.reports.readiness import reasons
 from redoubt_operator.model import actions as do
 from redoubt_operator.model import names
-from redoubt_operator.model.observation import CONNECTION_REFUSED, HostNode, Member, Observation, Pod, Unknown
+from redoubt_operator.model.observation import (
+    CONNECTION_REFUSED,
+    Admission,
+    ApiRefusal,
+    HostNode,
+    Member,
+    Observation,
+    Pod,
+    Unknown,
+)
 from redoubt_operator.observe.outages import Outages
-from redoubt_operator.resource.autoscaling import ShardBounds
-from redoubt_operator.resource.spec import ClusterSpec
+from redoubt_operator.plan.planner import plan
+from redoubt_operator.resource import quantity
+from redoubt_operator.resource.spec import ClusterSpec, read_spec
+from redoubt_operator.resource.spec_in_effect import UNRECORDED, SpecOrigin, spec_text
+from testbed.simulator.hosts import Host
 from testbed.simulator.sockets import SocketWorld
-from tests.sim.kubernetes import Kubernetes, Placed
-from tests.sim.life.layout import Layout
+from tests.sim.kubernetes import Placed
+from tests.sim.life.in_force import differences
+from tests.sim.life.layout import Layout, weakest
 from tests.sim.life.logs import log
+from tests.sim.life.policies import Policed, Refused
+from tests.sim.life.volumes import UNKNOWN
 from tests.sim.machines import CONTROL_PLANE
-from tests.sim.managed import Managed
-from tests.sim.operator_model import LOOK_AGAIN_MS_MAX, OperatorModel, Process, Question
+from tests.sim.managed import SMALL, Managed
+from tests.sim.operator_model import LOOK_AGAIN_MS_MAX, META, OperatorModel, Process, Question
 from tests.sim.scrapes import Scrapes
 
 # The operator looks again this soon after it has acted, and doubles the delay while it keeps acting.
@@ -34,8 +49,13 @@ AFTER_ACTING_MS: Final = 100
 class Leader(OperatorModel):
     """An operator that measures outages, and whose API server can refuse writes or return an old status."""
 
-    def __init__(self, world: SocketWorld, kubernetes: Kubernetes, spec: ClusterSpec, lease: int) -> None:
+    kubernetes: Policed
+
+    def __init__(self, world: SocketWorld, kubernetes: Policed, spec: ClusterSpec, lease: int) -> None:
         super().__init__(world, kubernetes, spec, lease)
+        self.origin = UNRECORDED  # Recorded only if the spec may change.
+        self._api_refusals: list[ApiRefusal] = []
+        self._admission: Admission | None = None
         self.outdated_status: Mapping[str, Any] | None = None
         self._outages = Outages()
         self._has_acted = False
@@ -49,11 +69,19 @@ class Leader(OperatorModel):
         self._has_acted = False
         seen = yield from super()._look()
         self._outages.update(seen, self.world.now_ms / 1000)
+        refusals, self._api_refusals = tuple(self._api_refusals), []
+        seen = replace(seen, api_refusals=refusals, admission=self._admission)
         return replace(seen, outages=self._outages.all(), status=self.outdated_status or seen.status)
+
+    def _plan(self, seen: Observation) -> do.Plan:
+        wanted = plan(self.spec, seen, self.world.now_ms / 1000, self.origin)
+        self._admission = wanted.dry_run and (self.kubernetes.dry_run(wanted.dry_run) or self._admission)
+        return wanted
 
     def _member(self, pod: Pod, questions: list[Question], now_s: float) -> Member:
         member = super()._member(pod, questions, now_s)
-        if self.spec.autoscaling is not None and not isinstance(member.status, Unknown):
+        is_scraped = self.spec.autoscaling is not None or self.origin is not UNRECORDED
+        if is_scraped and not isinstance(member.status, Unknown):
             return replace(member, sample=self._scrapes.sample_of(pod))
         if questions or pod.ip not in self.world.hosts or not isinstance(member.status, Unknown):
             return member
@@ -70,16 +98,33 @@ class Leader(OperatorModel):
             lane = lane[: next(writes, len(lane))]
         for action in lane:
             log.info("operator %d: %.300r", self.lease, action)
-        yield from super()._run_lane(lane)
+        try:
+            yield from super()._run_lane(lane)
+        except Refused as error:
+            self._api_refusals.append(error.refusal)
 
 
 class Cluster(Managed):
-    """One RedoubtCluster."""
+    """One RedoubtCluster.
+
+    `wanted` is the layout of the current spec. `layouts` also has the earlier ones that may still be in force
+    on some member, and `layout` has only the promises that all of those make.
+    """
 
     world: SocketWorld
+    kubernetes: Policed
 
     def __init__(self, layout: Layout, world: SocketWorld) -> None:
-        self.layout = layout
+        self.layout = self.wanted = layout
+        self.layouts, self.all_layouts = [layout], [layout]
+        self.manifest = {
+            **SMALL,
+            "shards": layout.shards,
+            "replicasPerShard": layout.replicas,
+            **layout.spec(),
+        }
+        self.meta, self.edited_ms = META, world.now_ms
+        self._template_ms = 0  # When the Pod template last got a value that no Pod had.
         self.random = Random(f"machines {layout.seed}")
         self.zones = {f"machine-{number}": zone for number, zone in enumerate(layout.zones)}
         self.removed: set[str] = set()
@@ -87,8 +132,9 @@ class Cluster(Managed):
         self.leader_machine = CONTROL_PLANE
         super().__init__(layout.seed, layout.shards, layout.replicas, world, **layout.spec())
 
-    def create_kubernetes(self) -> Kubernetes:
-        kubernetes = Kubernetes(self.world)
+    def create_kubernetes(self) -> Policed:
+        kubernetes = Policed(self.world)
+        kubernetes.updates_mounts = self.layout.may_change
         kubernetes.schedule = self._schedule
         kubernetes.reports_readiness = True
         kubernetes.pinned = {} if self.layout.volumes == "local" else None
@@ -109,27 +155,121 @@ class Cluster(Managed):
         leader = Leader(self.world, self.kubernetes, self.spec, len(self.operators) + 1)
         leader.ordered, leader.address, leader.idle_poll_ms = self._ordered, self.leader_machine, 50
         leader.reads_migrations = self.layout.reshards
-        if self.operators:
-            leader.meta = self.operator.meta
+        if self.layout.may_change:
+            leader.queried += ("maxmemory", "save", "cluster-protocol")
         self.operators.append(leader)
+        self._publish()
         return leader
 
+    def _publish(self) -> None:
+        """Let every operator read the resource."""
+        for leader in self.operators:
+            assert isinstance(leader, Leader)
+            leader.spec, leader.meta = self.spec, self.meta
+            if self.layout.may_change:
+                leader.origin = SpecOrigin(spec_text(self.manifest))
+
+    # The resource.
+
     def annotate(self, name: str, value: str) -> None:
-        meta = self.operator.meta
-        self.operator.meta = replace(meta, annotations={**meta.annotations, name: value})
+        self.meta = replace(self.meta, annotations={**self.meta.annotations, name: value})
+        self._publish()
         self.kubernetes.changes += 1
 
-    def edit(self, **fields: Any) -> None:
-        """Change fields of the spec."""
-        self.spec = replace(self.spec, **fields)
-        for leader in self.operators:
-            leader.spec = self.spec
+    def edit(self, **fields: Any) -> bool:
+        """Set fields of the spec, or remove them with None. Return whether the API server accepts that."""
+        manifest = {name: one for name, one in {**self.manifest, **fields}.items() if one is not None}
+        spec = read_spec(manifest)
+        if not isinstance(spec, ClusterSpec) or self._shrinks_volumes(spec):
+            return False
+        if self.layout.may_change and manifest != self.manifest:
+            self.meta, self.edited_ms = (
+                replace(self.meta, generation=self.meta.generation + 1),
+                self.world.now_ms,
+            )
+            self.fields = manifest
+        self.manifest, self.spec, self.replicas = manifest, spec, spec.replicas_per_shard
+        self._publish()
         self.kubernetes.changes += 1
         self._refresh()
+        return True
 
-    def bound_shards(self, bounds: ShardBounds) -> None:
-        assert self.spec.autoscaling is not None
-        self.edit(autoscaling=replace(self.spec.autoscaling, shards=bounds))
+    def _shrinks_volumes(self, spec: ClusterSpec) -> bool:
+        """Apply the CRD's rules for `spec.storage`."""
+        if self.spec.storage is None:
+            return False
+        least = self.kubernetes.status.get("volumeSize", self.spec.storage.size)
+        wanted = "0" if spec.storage is None else spec.storage.size
+        wanted_bytes, *others = (
+            quantity.bytes_of(one) or 0 for one in (wanted, least, self.spec.storage.size)
+        )
+        return wanted_bytes < min(others)
+
+    def change(self, layout: Layout) -> bool:
+        """Edit the fields in which a layout differs from the wanted one."""
+        before, after = self.wanted.spec(), layout.spec()
+        fields = {
+            name: after.get(name) for name in {**before, **after} if before.get(name) != after.get(name)
+        }
+        if layout.topology == "Replicated":
+            fields["shards"] = 1
+        if not self.edit(replicasPerShard=layout.replicas, **fields):
+            return False
+        if layout.template > max(one.template for one in self.all_layouts):
+            self._template_ms = self.world.now_ms
+        elif layout.template != self.wanted.template:
+            self._template_ms = 0
+        self.wanted = layout
+        self.layouts.append(layout)
+        self.all_layouts.append(layout)
+        self.layout = weakest(self.layouts)
+        return True
+
+    def finish_change(self) -> None:
+        """Note that every member has had the wanted layout for a while."""
+        self.layout, self.layouts = self.wanted, [self.wanted]
+
+    def not_in_force(self) -> str:
+        """Describe a difference between the spec and the members that stay, or return ""."""
+        pods = [one for one in self.kubernetes.pods.values() if not one.pod.is_terminating]
+        wanted = 0 if self.spec.hibernate else self.shards * self.spec.members_per_shard
+        if len(pods) != wanted:
+            return f"the cluster has {len(pods)} members instead of {wanted}"
+        for placed in pods:
+            if not self.is_running(placed.address):
+                return f"Pod {placed.pod.name} does not run"
+            claim, _ = self.kubernetes.volumes.get(placed.pod.claim, (None, None))
+            fields = differences(self.wanted, placed.pod, claim, self.cluster(placed.address).state.config)
+            if fields := fields + ["template"] * (placed.pod.created_at_s < self._template_ms / 1000):
+                return f"Pod {placed.pod.name} has the previous {' and '.join(fields)}"
+        return ""
+
+    def delete(self) -> None:
+        """Start to delete the resource and its Pods. The volumes and the Secrets are retained."""
+        self.meta = replace(self.meta, is_deleting=True)
+        self._restart_reconciles()
+        for name in list(self.kubernetes.pods):
+            self.kubernetes.delete(name)
+
+    def recreate(self) -> None:
+        """Create the deleted resource again, even if its Pods are still terminating."""
+        kubernetes = self.kubernetes
+        kubernetes.objects, kubernetes.status = {}, {}
+        self.meta = replace(
+            META, uid=f"uid-demo-{len(self.operators)}", created_at_s=self.world.now_ms / 1000
+        )
+        kubernetes.cluster_uid = self.meta.uid
+        self._restart_reconciles()
+
+    def _restart_reconciles(self) -> None:
+        """Drop the plans that are running, because the model cannot cancel a single one."""
+        for leader in self.operators:
+            leader.stop()
+        self.lead()
+
+    def volume_size(self, host: Host) -> int:
+        claims = (claim for claim, disk in self.kubernetes.volumes.values() if disk is host.disk)
+        return next((quantity.bytes_of(one.size_requested) or 0 for one in claims), UNKNOWN)
 
     def _refresh(self) -> None:
         """Also follow the number of shards that the spec or the autoscaler asks for."""
@@ -140,13 +280,21 @@ class Cluster(Managed):
         super()._refresh()
 
     def condition(self, type_: str) -> Mapping[str, str]:
-        return next(one for one in self.kubernetes.status["conditions"] if one["type"] == type_)
+        conditions = self.kubernetes.status.get("conditions", ())
+        unknown = {"status": "Unknown", "reason": "", "message": ""}
+        return next((one for one in conditions if one["type"] == type_), unknown)
 
     def holds(self, type_: str) -> bool:
         return self.condition(type_)["status"] == "True"
 
     def blockers(self) -> list[Mapping[str, Any]]:
         return list(self.kubernetes.status.get("blockers", ()))
+
+    def describe(self) -> str:
+        status = self.kubernetes.status
+        states = [(one["pod"], one["state"]) for row in status.get("shards", ()) for one in row["members"]]
+        blockers = [(one["reason"], one["evidence"]) for one in self.blockers()]
+        return f"{status.get('message')} {states} {blockers} armed={self.is_armed()}"
 
     def is_armed(self) -> bool:
         """Return whether the tie-breaker, if it applies, has no decision pending."""
@@ -155,7 +303,12 @@ class Cluster(Managed):
 
     def has_recovered(self) -> bool:
         is_resized = len(self.members) == self.shards and "moves" not in self.kubernetes.status
-        return self.holds("Ready") and self.is_armed() and self.is_healthy() and is_resized
+        if not (self.holds("Ready") and self.is_armed() and self.is_healthy() and is_resized):
+            return False
+        if not self.layout.may_change:
+            return True
+        is_observed = self.kubernetes.status["observedGeneration"] == self.meta.generation
+        return is_observed and self.holds("Writable") and not self.not_in_force()
 
     def shard_of(self, slot: int) -> int | None:
         """Return the shard with the newest claim to a slot, or None if no master serves the slot."""
@@ -193,7 +346,9 @@ class Cluster(Managed):
 
     def service_endpoints(self) -> list[str]:
         """Return the addresses behind the cluster's Service."""
-        service = self.kubernetes.objects["Service", self.operator.meta.name]["spec"]
+        if (manifest := self.kubernetes.objects.get(("Service", META.name))) is None:
+            return []
+        service = manifest["spec"]
         return [
             one.address
             for one in self.kubernetes.pods.values()

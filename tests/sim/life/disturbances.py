@@ -35,6 +35,7 @@ class Effect(Enum):
     MILD = auto()  # No server stops working.
     PLANNED = auto()  # A person asks for a change.
     HIBERNATION = auto()  # All servers save their data and stop.
+    CLOSED = auto()  # A person closes the cluster to writes, to recreate it or to use another site.
     LOAD = auto()  # A client runs a slow command, which is no fault.
 
 
@@ -62,7 +63,12 @@ class Disturbance:
     api: str = ""  # down or read-only
     has_no_leader: bool = False
     outdated_status: Mapping[str, Any] | None = None
+    # The state of the spec and the namespace.
+    is_change: bool = False
+    default_memory: str = ""
+    pods_max: int = 0
 
+    on_end: Callable[[], object] = lambda: None
     step: Step = field(default_factory=lambda: Step(""))
     began_ms: int = 0
     ended_ms: int = NEVER
@@ -106,6 +112,7 @@ class Disturbances:
         if disturbance.ended_ms == NEVER:
             disturbance.ended_ms = self.changed_ms = self.world.now_ms
             self.enforce()
+            disturbance.on_end()
             if disturbance.effect is Effect.CONTROL:
                 self.cluster.kubernetes.changes += 1  # The operator retries its failed requests.
 
@@ -117,6 +124,7 @@ class Disturbances:
         if is_over and self.is_operator_working() and self.cluster.has_recovered():
             for one in pending:
                 one.settled_ms = now_ms
+            self.cluster.finish_change()
 
     def is_operator_working(self) -> bool:
         leader = self.cluster.operator
@@ -158,6 +166,11 @@ class Disturbances:
             self._enforce_process(placed, active)
         self.cluster.cordon({machine for one in active if one.is_cordoned for machine in one.machines})
         self._enforce_operator(active)
+        kubernetes = self.cluster.kubernetes
+        kubernetes.default_memory = next(
+            (one.default_memory for one in active[::-1] if one.default_memory), ""
+        )
+        kubernetes.pods_max = min((one.pods_max for one in active if one.pods_max), default=0)
 
     def _addresses(self, machines: set[str]) -> list[str]:
         """An operator's address is the name of its machine."""

@@ -3,6 +3,7 @@
 A cluster must recover without a person, apart from the cases in `hints.py`. Finally the members save and are
 killed, and the data must not change. A cluster that reshards then deletes keys, shrinks to one shard, and is
 killed again. The newest backup is restored and compared, and the schedule must still work.
+A cluster whose spec may change is also recreated on its volumes, with the other persistence mode.
 A standby site must have the same data, also after its promotion.
 """
 
@@ -17,6 +18,7 @@ from redoubt.resp.replies import ErrorReply
 from tests.sim import linearizability, porcupine
 from tests.sim.life.audit import NOTICE_MS
 from tests.sim.life.backups import Backups
+from tests.sim.life.changes import correct_mistakes
 from tests.sim.life.hints import follow_hints
 from tests.sim.life.life import SAMPLE_MS, Life
 from tests.sim.life.model import SHORT_TTL_MS, Journal, Write
@@ -24,6 +26,7 @@ from tests.sim.life.scattered import PREFIX
 from tests.sim.life.script import Step, Violation
 from tests.sim.life.standby import Standby
 from tests.sim.life.steps import perform
+from tests.sim.life.verdicts import CURRENT
 
 # The operator needs a minute to replace a replica without a link, and 40 s for the Pods of a deleted Node.
 RECOVERY_MS_MAX: Final = 120_000
@@ -37,9 +40,12 @@ THROTTLED_MS_MAX: Final = 120_000
 def end(life: Life, uses_porcupine: bool = False) -> None:
     """Raise a `Violation` if a check fails. Print the losses into `life.output`."""
     perform(life, Step("repair"))
+    correct_mistakes(life)
     if life.standby is not None:
         _match_shards(life, life.standby)
     _recover(life)
+    if life.layout.may_change:
+        _finish_changes(life)
     _check_writable(life)
     histories = _compare(life)
     lost = {journal: journal.check_history(history) for journal, history in histories.items()}
@@ -47,7 +53,7 @@ def end(life: Life, uses_porcupine: bool = False) -> None:
         life.audit.check_one_master(journal)
     for journal, history in histories.items():
         life.audit.check_losses(journal, lost[journal])
-        if life.layout.is_synchronous and not life.cluster.holds("DataLost"):
+        if life.audit.layout.is_synchronous and not life.cluster.holds("DataLost"):
             _check_linearizable(life, journal, history, uses_porcupine)
     if not life.scattered.has_lost:
         life.audit.check_no_false_alarm(histories)
@@ -57,6 +63,12 @@ def end(life: Life, uses_porcupine: bool = False) -> None:
     if life.standby is not None:
         _await_standby(life, life.standby)
     _expose_damage(life, histories)
+    if life.layout.may_change:
+        _finish_changes(life)
+    if life.layout.may_change and life.layout.can_hibernate and life.standby is None:
+        perform(life, Step("recreate", {"persistence": "rdb" if life.layout.persistence == "aof" else "aof"}))
+        _check_unchanged(life, histories, "the last recreation")
+        _finish_changes(life)
     if life.layout.reshards and life.cluster.shards > 1:
         perform(life, Step("keys", {"do": "delete", "every": 2}))
         if life.layout.autoscaling != "off":
@@ -90,12 +102,20 @@ def _recover(life: Life) -> None:
         return is_calm and cluster.has_recovered() and not life.capacity.unanswered_pressure()
 
     if not _reaches(life, has_recovered, RECOVERY_MS_MAX):
-        status = cluster.kubernetes.status
-        states = [(one["pod"], one["state"]) for shard in status["shards"] for one in shard["members"]]
-        blockers = [(one["reason"], one["evidence"]) for one in cluster.blockers()]
         if pressure := life.capacity.unanswered_pressure():
-            raise Violation("autoscaling", f"{pressure}, but the cluster does not grow: {blockers}")
-        raise Violation("recovery", f"{status['message']} {states} {blockers} armed={cluster.is_armed()}")
+            raise Violation("autoscaling", f"{pressure}, but the cluster does not grow: {cluster.describe()}")
+        raise Violation("recovery", f"{cluster.describe()} {cluster.not_in_force()}")
+
+
+def _finish_changes(life: Life) -> None:
+    """Check that the verdict becomes Current, and wait until the promises of the last spec apply."""
+
+    def has_finished() -> bool:
+        is_current = life.verdicts.verdict() == CURRENT or life.standby is not None
+        return is_current and not life.verdicts.faults() and len(life.cluster.layouts) == 1
+
+    if not _reaches(life, has_finished, RECOVERY_MS_MAX):
+        raise Violation("verdict", f"{life.verdicts.summary()} after the repair: {life.cluster.describe()}")
 
 
 def _check_writable(life: Life) -> None:

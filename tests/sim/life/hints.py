@@ -23,9 +23,10 @@ READ_AGAIN_MS: Final = 5_000
 
 def follow_hints(life: Life) -> None:
     cluster, volumes = life.cluster, life.cluster.kubernetes.volumes
+    may_be_synchronous = any(one.durability != "asynchronous" for one in cluster.layouts)
     for blocker in cluster.blockers():
         claims = [one for one in RETIRE.findall(blocker["hint"]) if one in volumes]
-        if ANNOTATION_ACCEPT_DATA_LOSS in blocker["hint"] and life.layout.durability != "asynchronous":
+        if ANNOTATION_ACCEPT_DATA_LOSS in blocker["hint"] and may_be_synchronous:
             cluster.annotate(ANNOTATION_ACCEPT_DATA_LOSS, f"{blocker['shard']} {life.world.now_ms}")
             life.audit.is_loss_accepted = True
         elif claims and all(volumes[one][0].uid in cluster.kubernetes.stranded() for one in claims):

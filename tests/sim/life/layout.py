@@ -5,8 +5,8 @@ An argument that is left out has the product's default, or the most common value
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from dataclasses import asdict, dataclass
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict, dataclass, replace
 from random import Random
 from typing import Any, Final
 
@@ -19,6 +19,20 @@ NO_ADDRESS: Final = "10.9.9.9:6379"  # A site without Pods still needs an addres
 MEMORY_BOUNDS: Final = {"min": "16Mi", "max": "32Mi"}
 PERCENT_OF_LIMIT: Final = 10
 MAXMEMORY_MAX: Final = (32 << 20) * PERCENT_OF_LIMIT // 100
+AMPLE_MEMORY: Final = "256Mi"
+AMPLE_SIZE: Final = "1Gi"
+# The planner reserves 64Mi, so this limit leaves 64 KiB for data. `runs.play` lifts the planner's minimum.
+TINY_MEMORY: Final = "65616Ki"
+TINY_SIZE: Final = "32Ki"
+TINY_DATA_BYTES: Final = 96 * 1024  # More data than this fits in neither.
+# The values of each field that the checks depend on, from the weakest promise to the strongest.
+STRENGTHS: Final[Mapping[str, Sequence[str | int]]] = {
+    "topology": ("Cluster", "Replicated"),
+    "replicas": (0, 1, 2),
+    "volumes": ("none", "local", "network"),
+    "persistence": ("none", "rdb", "aof"),
+    "durability": ("asynchronous", "degrade", "synchronous", "fsync"),
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,11 +50,20 @@ class Layout:
     autoscaling: str = "off"  # off, memory, shards or both. Needs `resharding=on`.
     backups: int = 0  # The `keepLast` of a backup schedule, or 0 for no schedule. Needs `resharding=on`.
     standby: int = 0  # The shards of a standby site, or 0 for no such site. Needs `resharding=on`.
+    changes: str = "off"  # With `on`, the spec and the namespace may change. Needs `resharding=on`.
+    memory: str = AMPLE_MEMORY  # The limit in the spec, or none.
+    size: str = AMPLE_SIZE
+    storageclass: str = "standard"
+    template: int = 0  # Each value stands for another Pod template.
     seed: int = 0
 
     @property
     def reshards(self) -> bool:
         return self.resharding == "on"
+
+    @property
+    def may_change(self) -> bool:
+        return self.changes == "on"
 
     @property
     def can_hibernate(self) -> bool:
@@ -54,8 +77,13 @@ class Layout:
     def spec(self) -> dict[str, Any]:
         """Return the fields of the RedoubtCluster, apart from its size."""
         spec: dict[str, Any] = {"topology": self.topology, "persistence": {"mode": self.persistence}}
+        spec["resources"] = {} if self.memory == "none" else {"limits": {"memory": self.memory}}
+        if self.template:
+            spec["podTemplate"] = {"labels": {"release": str(self.template)}}
         if self.volumes != "none":
-            spec["storage"] = {"size": "1Gi"}
+            spec["storage"] = {"size": self.size}
+            if self.may_change:
+                spec["storage"]["className"] = self.storageclass
         if self.durability == "fsync":
             spec["persistence"]["fsync"] = "always"
         if self.tiebreaker == "off":
@@ -82,10 +110,19 @@ class Layout:
         return Step("cluster", {name: one for name, one in asdict(self).items() if one != defaults[name]})
 
 
-def sites_of(addresses: Mapping[str, list[str]]) -> dict[str, Any]:
-    """Return `spec.sites` of the primary site, with the known addresses of each site."""
+def weakest(layouts: Sequence[Layout]) -> Layout:
+    """Return the last layout, with only the promises that all the layouts make."""
+    fields: dict[str, Any] = {
+        name: min((getattr(one, name) for one in layouts), key=order.index)
+        for name, order in STRENGTHS.items()
+    }
+    return replace(layouts[-1], **fields)
+
+
+def sites_of(addresses: Mapping[str, list[str]], primary: str = SITES[0]) -> dict[str, Any]:
+    """Return `spec.sites` of the first site, with the known addresses of each site."""
     members = [{"name": name, "addresses": addresses.get(name) or [NO_ADDRESS]} for name in SITES]
-    return {"self": SITES[0], "primary": SITES[0], "members": members, "passwordSecretName": "link"}
+    return {"self": SITES[0], "primary": primary, "members": members, "passwordSecretName": "link"}
 
 
 def layout_of(step: Step) -> Layout:
@@ -108,6 +145,32 @@ def draw_resharding_layout(random: Random, seed: int) -> Layout:
         resharding="on",
         autoscaling=choice(("off", "off", "off", "memory", "shards", "both")),
         backups=choice((0, 0, 0, 1, 1, 2)),
+        seed=seed,
+    )
+
+
+def draw_changing_layout(random: Random, seed: int) -> Layout:
+    """Draw a small layout in which every kind of step is possible."""
+    choice = random.choice
+    if random.random() < 0.15:
+        return replace(draw_site_layout(random, seed), changes="on", backups=choice((0, 1)))
+    shards, volumes = choice((1, 1, 1, 2, 3)), choice(("none", "none", "network", "network", "network"))
+    autoscaling = choice(("off",) * 12 + ("memory", "shards", "both", "both"))
+    replicas = choice((0, 1, 1, 1, 2 if shards == 1 else 1))
+    is_replicated = shards == 1 and autoscaling == "off" and random.random() < 0.6
+    return Layout(
+        topology="Replicated" if is_replicated else "Cluster",
+        shards=shards,
+        replicas=replicas,
+        volumes=volumes,
+        persistence=choice(("none", "rdb", "rdb") if volumes == "none" else ("rdb", "aof")),
+        durability=choice(("asynchronous",) * 5 + ("synchronous",) * bool(replicas)),
+        dataset="tiny",
+        resharding="on",
+        autoscaling=autoscaling,
+        backups=choice((0, 0, 0, 0, 1, 2)),
+        changes="on",
+        memory=choice((AMPLE_MEMORY, "none" if autoscaling == "off" else AMPLE_MEMORY)),
         seed=seed,
     )
 

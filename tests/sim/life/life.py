@@ -8,7 +8,6 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Final
 
-from testbed.simulator.sockets import SocketWorld
 from tests.sim.kubernetes import Placed
 from tests.sim.life.audit import Audit
 from tests.sim.life.backups import ADVANCE_MS, Backups
@@ -21,6 +20,8 @@ from tests.sim.life.promises import Promises
 from tests.sim.life.scattered import KEYS, Scattered
 from tests.sim.life.script import Step
 from tests.sim.life.standby import Standby
+from tests.sim.life.verdicts import Verdicts
+from tests.sim.life.volumes import SizedWorld
 
 SAMPLE_MS: Final = 250
 FORM_MS_MAX: Final = 30_000
@@ -31,8 +32,8 @@ WARM_UP_MS: Final = 1_500
 class Life:
     """A healthy cluster with its dataset, under a busy workload. Backups go into the directory `claims`."""
 
-    def __init__(self, layout: Layout, world: SocketWorld, claims: Path) -> None:
-        self.layout, self.world = layout, world
+    def __init__(self, layout: Layout, world: SizedWorld, claims: Path) -> None:
+        self.world = world
         self.cluster = cluster = Cluster(layout, world)
         self.disturbances = Disturbances(cluster)
         self.clients = Clients(cluster)
@@ -43,6 +44,12 @@ class Life:
         self.capacity = Capacity(cluster, self.scattered)
         self.backups = Backups(self.scattered, claims) if layout.backups else None
         self.standby = Standby(cluster, self.disturbances) if layout.standby else None
+        if self.standby is not None:
+            self.scattered.remote_writer_of = self.standby.writer_of
+        self.verdicts = Verdicts(cluster, self.disturbances)
+        self.earlier_layouts: list[Layout] = []  # for the step `revert`
+        if layout.may_change:
+            world.size_of = cluster.volume_size
         self.last_victim: Placed | None = None
         # The lines that the current step prints into a transcript.
         self.output: list[str] = []
@@ -52,6 +59,8 @@ class Life:
             self.clients.load(journal, KEYS_BY_DATASET[layout.dataset])
         if layout.reshards:
             self.scattered.change(KEYS, b"first")
+        if layout.may_change and layout.autoscaling == "off":
+            self.capacity.load()
         if layout.tiebreaker == "mixed" and layout.replicas:  # Without replicas, no member has witnesses.
             self._downgrade(cluster.random.choice(cluster.addresses()))
         self.clients.set_workload("busy", ["plain"])
@@ -59,6 +68,10 @@ class Life:
         world.run(WARM_UP_MS)
         if self.standby is not None:
             world.run_until(self.standby.has_data, FORM_MS_MAX, "the standby has data")
+
+    @property
+    def layout(self) -> Layout:
+        return self.cluster.layout
 
     def run(self, duration_ms: int) -> None:
         """Let time pass, also for the job Pods, which cannot run within an event."""
@@ -82,9 +95,13 @@ class Life:
         self.clients.follow_slots()
         if self.standby is not None:
             self.standby.refresh()
+            self.standby.check_one_writer()
         self.audit.sample()
+        self.scattered.sample()
         self.disturbances.settle()
         self.promises.check()
+        if self.layout.may_change:
+            self.verdicts.check()
 
     def victim(self, step: Step) -> Placed | None:
         """Return the Pod that `on` and `shard` name now, or None if the cluster has no such Pod.

@@ -2,7 +2,7 @@
 
 - Without a fault, no client sees a closed connection or an error.
 - Writes continue while only the operator, a clock, a slow disk or a lagging replica has a fault, and
-  after the crash of one replica.
+  after the crash of one replica. They also continue through any changes of the spec and the namespace.
 - Writes return after the loss of one failure domain, in every shard that has a current copy elsewhere, if
   most shards have one.
 - `ReplicationHealthy` is false while a replica is far behind.
@@ -19,6 +19,7 @@ from redoubt.state.wait_reasons import RATE_LIMIT
 from tests.sim.life.audit import NOTICE_MS, Audit
 from tests.sim.life.clients import Clients
 from tests.sim.life.disturbances import NEVER, Disturbance, Disturbances, Effect
+from tests.sim.life.layout import Layout
 from tests.sim.life.model import Journal
 from tests.sim.life.script import Violation
 from tests.sim.machines import CONTROL_PLANE
@@ -39,9 +40,14 @@ class Promises:
 
     def __init__(self, disturbances: Disturbances, clients: Clients, audit: Audit) -> None:
         self.disturbances, self.clients, self.audit = disturbances, clients, audit
-        self.cluster, self.world, self.layout = audit.cluster, audit.world, audit.layout
+        self.cluster, self.world = audit.cluster, audit.world
         self._gentle_since_ms = self._operator_since_ms = self.world.now_ms
+        self._topology = self.layout.topology
         self.throttled_ms: dict[Journal, int] = {}  # When a client last waited for the master's rate limit.
+
+    @property
+    def layout(self) -> Layout:
+        return self.cluster.layout
 
     def note_failure(self, what: str) -> None:
         """Judge a closed connection or an error."""
@@ -57,6 +63,8 @@ class Promises:
         is_working = self.disturbances.is_operator_working()
         self._operator_since_ms = min(self._operator_since_ms, now_ms) if is_working else NEVER
         self._gentle_since_ms = min(self._gentle_since_ms, now_ms) if self._is_gentle() else NEVER
+        if self._topology != self.layout.topology:  # The Service's client starts or ends.
+            self._topology, self._gentle_since_ms = self.layout.topology, NEVER
         for journal in self.clients.journals:
             self._note_throttling(journal)
             self._check_replication_healthy(journal)
@@ -102,8 +110,10 @@ class Promises:
 
     def _is_gentle(self) -> bool:
         causes, layout = self.disturbances.unsettled(), self.layout
-        if layout.durability != "asynchronous":
+        if any(one.durability != "asynchronous" for one in self.cluster.layouts):
             return all(one.effect is Effect.CONTROL or one.drift_percent for one in causes)
+        if causes and all(one.is_change for one in causes):
+            return True
         if len(causes) == 1 and causes[0].effect is Effect.PLANNED:
             return layout.replicas > 0
         is_service_stuck = layout.topology == "Replicated" and any(one.api == "read-only" for one in causes)

@@ -7,22 +7,31 @@ their turn ("Swarm Testing", Groce and others, 2012).
 from __future__ import annotations
 
 import traceback
-from collections.abc import Iterable
-from dataclasses import dataclass, field
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, field, replace
 from itertools import combinations, product
 from pathlib import Path
 from random import Random
 from tempfile import TemporaryDirectory
 from typing import Final
+from unittest.mock import patch
 
-from testbed.simulator.sockets import SocketWorld
+from redoubt_operator.resource import maxmemory
 from tests.sim.life.clients import FORMS
 from tests.sim.life.ending import end
-from tests.sim.life.layout import Layout, draw_layout, draw_resharding_layout, draw_site_layout, layout_of
+from tests.sim.life.layout import (
+    Layout,
+    draw_changing_layout,
+    draw_layout,
+    draw_resharding_layout,
+    draw_site_layout,
+    layout_of,
+)
 from tests.sim.life.life import Life
 from tests.sim.life.logs import log, printed_log
 from tests.sim.life.script import DURATIONS, Step, Violation
 from tests.sim.life.steps import KINDS, perform
+from tests.sim.life.volumes import SizedWorld
 
 STEPS_MAX: Final = 12
 FAULTS_MAX: Final = 7
@@ -52,6 +61,21 @@ STRIKES: Final = (
 RESHARDING_SEED_MIN: Final = 1_000_000
 # The seeds from here on also have a standby site.
 SITE_SEED_MIN: Final = 2_000_000
+# The seeds from here on also change the spec and the namespace, and draw every other kind of step.
+CHANGE_SEED_MIN: Final = 3_000_000
+CHANGES: Final = (
+    *("set-persistence", "set-persistence", "set-storage", "set-storage", "set-topology", "set-durability"),
+    *("set-replicas", "set-memory", "restart", "restart", "revert", "revert", "recreate", "recreate"),
+    *("limit-range", "quota"),
+    *["calm-down"] * 4,
+    *["switch-sites"] * 6,
+)
+# A pipeline waits for its verdict. Otherwise the next step hits the change midway.
+AWAIT_SHARE: Final = 0.5
+# A spec without a memory limit often relies on a LimitRange.
+LIMIT_RANGE_SHARE: Final = 0.4
+# These seeds give every kind the same chance, so that the rare kinds also meet each other.
+UNIFORM_SHARE: Final = 0.2
 RESHARDING_OPERATIONS: Final = (
     *("scale", "scale", "scale", "keys", "keys", "hibernate"),
     *["fill"] * 5,
@@ -72,8 +96,9 @@ EARLIER_BACKUP_SHARE: Final = 0.7
 # The arguments that shrinking tries to leave out.
 OPTIONAL: Final = (
     *("dataset", "tiebreaker", "durability", "zones", "scope", "only", "at", "for"),
-    *("autoscaling", "backup", "as", "claim"),
+    *("autoscaling", "backup", "as", "claim", "backups", "cascade"),
 )
+SEARCHED_SEEDS_MAX: Final = 50_000
 DRAWN: Final = [name for name, kind in KINDS.items() if kind.weight]
 
 
@@ -90,6 +115,8 @@ class Outcome:
 def draw(seed: int) -> list[Step]:
     """Return the steps of a seed. The first one is `cluster`."""
     random = Random(f"life {seed}")
+    if seed >= CHANGE_SEED_MIN:
+        return _draw_changes(random, draw_changing_layout(random, seed))
     if seed >= SITE_SEED_MIN:
         return _draw_resharding(random, draw_site_layout(random, seed))
     if seed >= RESHARDING_SEED_MIN:
@@ -134,6 +161,45 @@ def _draw_resharding(random: Random, layout: Layout) -> list[Step]:
         if "for" in KINDS[step.name].choices and step.name != "kill" and "for" not in step.arguments:
             step = Step(step.name, {**step.arguments, "for": 4_000})  # A lasting fault stops every operation.
         steps += [step, Step("wait", {"for": _vary(random, random.choice(RESHARDING_WAITS_MS))})]
+    return steps
+
+
+def _draw_changes(random: Random, layout: Layout) -> list[Step]:
+    """Draw the steps from a few changes, a few operations and a few faults."""
+
+    def swarm(names: Iterable[str], sizes: tuple[int, ...]) -> list[str]:
+        allowed = [name for name in names if KINDS[name].applies(layout)]
+        return random.choices(allowed, k=random.choice(sizes))
+
+    changes = swarm(CHANGES, (2, 3, 4, 12))
+    has_limit_range = layout.memory == "none" and random.random() < LIMIT_RANGE_SHARE
+    if has_limit_range or "limit-range" in changes:  # A LimitRange affects only new Pods.
+        changes.append("restart")
+    if "switch-sites" in changes:  # Only these writes reach the other site.
+        changes.append("keys")
+    if "recreate" in changes:  # Only an earlier mode leaves files behind.
+        changes.append("set-persistence")
+    faults = swarm([name for name in DRAWN for _ in range(min(KINDS[name].weight, 3))], (1, 2, 6))
+    groups = [changes, changes, *random.choice(([], [faults], [faults], [faults] * 2, [faults] * 3))]
+    groups += [swarm(RESHARDING_OPERATIONS, (1, 2, 6))] * random.choice((0, 1, 1, 2))
+    forms = ",".join(random.sample(FORMS, random.choice((1, 2))))
+    modes = random.choice((["busy"], ["busy"], ["idle"], ["busy", "idle", "deleting"]))
+    steps, mode, count = [layout.step()], "", random.choice((3, 4, 5, 7, 9))
+    if random.random() < UNIFORM_SHARE:
+        groups, count = [sorted(_drawable(layout))], STEPS_MAX
+    if has_limit_range:
+        steps.append(_draw_step(random, "limit-range", layout, False))
+    for _ in range(count):
+        if (drawn := random.choice(modes)) != mode:
+            mode = drawn
+            steps.append(Step("workload", {"mode": mode, "forms": forms}))
+        step = _draw_step(random, random.choice(random.choice(groups)), layout, False)
+        if "for" in KINDS[step.name].choices and KINDS[step.name].is_fault and step.name != "kill":
+            step = Step(step.name, {"for": 6_000, **step.arguments})  # A lasting fault stops every change.
+        wait = Step("wait", {"for": _vary(random, random.choice(RESHARDING_WAITS_MS))})
+        is_awaited = step.name in CHANGES and random.random() < AWAIT_SHARE
+        steps += [step, Step("await")] if is_awaited else [step]
+        steps += [wait] * (not is_awaited or random.random() < AWAIT_SHARE)
     return steps
 
 
@@ -186,8 +252,10 @@ def play(steps: list[Step], uses_porcupine: bool = False) -> Outcome:
     """Run the steps and the ending."""
     layout, outcome = layout_of(steps[0]), Outcome([[]])
     with (
-        SocketWorld(layout.seed, is_full=layout.dataset == "full") as world,
+        SizedWorld(layout.seed, is_full=layout.dataset == "full") as world,
         printed_log(world),
+        # The smallest maxmemory of a real Pod needs more data than a run can afford.
+        patch.object(maxmemory, "MAXMEMORY_SMALLEST_BYTES", 1),
         TemporaryDirectory(prefix="redoubt-life-") as claims,
     ):
         try:
@@ -238,10 +306,35 @@ def shrink(steps: list[Step], violation: Violation) -> list[Step]:
     return steps
 
 
-def undrawn_pairs(runs: Iterable[list[Step]]) -> list[tuple[str, str]]:
-    """Return each pair of steps of which no run has the second after the first, without a repair between."""
-    missing = set(product(set(DRAWN) - {"repair"}, repeat=2))
-    for steps in runs:
-        for period in " ".join(one.name for one in steps).split("repair"):
-            missing -= set(combinations(period.split(), 2))
-    return sorted(missing)
+def undrawn_pairs(runs: Sequence[list[Step]]) -> list[tuple[str, str]]:
+    """Return each pair of steps of which no run has the second after the first, without a repair between.
+
+    Only the steps count that the families of these runs can draw, and only the pairs that one layout allows.
+    """
+    layouts = {replace(layout_of(steps[0]), seed=0) for steps in runs}
+    missing = {pair for names in {_drawable(one) for one in layouts} for pair in product(names, repeat=2)}
+    return sorted(missing.difference(*map(_pairs_of, runs)))
+
+
+def completing_seeds(seeds: Sequence[int]) -> list[int]:
+    """Return the next seeds of the same family that draw the pairs which these seeds leave out."""
+    missing, found = set(undrawn_pairs([draw(one) for one in seeds])), []
+    for seed in range(seeds[-1] + 1, seeds[-1] + SEARCHED_SEEDS_MAX):
+        if not missing:
+            break
+        if new := missing & _pairs_of(draw(seed)):
+            missing -= new
+            found.append(seed)
+    return found
+
+
+def _pairs_of(steps: list[Step]) -> set[tuple[str, str]]:
+    periods = " ".join(one.name for one in steps).split("repair")
+    return {pair for period in periods for pair in combinations(period.split(), 2)}
+
+
+def _drawable(layout: Layout) -> frozenset[str]:
+    names = DRAWN
+    if layout.reshards:
+        names = [*RESHARDING_OPERATIONS, *([*DRAWN, *CHANGES] if layout.may_change else RESHARDING_FAULTS)]
+    return frozenset(name for name in names if name != "repair" and KINDS[name].applies(layout))

@@ -7,13 +7,14 @@ From then on, only the loss of a shard's storage may undo the change.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Final
 
 from redoubt.cluster.slots import key_slot
 from redoubt.resp.replies import ErrorReply, Reply
 from testbed.simulator.world import NotInTime
 from tests.sim.life.clients import Clients
-from tests.sim.life.disturbances import Disturbances, Effect
+from tests.sim.life.disturbances import Disturbance, Disturbances, Effect
 from tests.sim.life.model import Command
 from tests.sim.life.script import Violation
 
@@ -33,22 +34,43 @@ class Scattered:
         # The values that each key may have. None stands for a missing key.
         self.values: dict[bytes, set[bytes | None]] = {key: {None} for key in KEYS}
         self.has_lost = False
+        # Returns the member of the standby site that accepts writes to a slot after a switchover.
+        self.remote_writer_of: Callable[[int], str] = lambda slot: ""
+        # A change of the spec has left the keys without a file, and a fault has then struck.
+        self._is_unsaved = self._was_exposed = False
+
+    def sample(self) -> None:
+        layout = self.cluster.layout
+        if layout.may_change:
+            self._is_unsaved = not layout.can_hibernate or (self._is_unsaved and layout.persistence != "aof")
+            self._was_exposed |= self._is_unsaved and any(map(_stops_members, self.disturbances.unsettled()))
 
     def change(self, keys: list[bytes], value: bytes | None) -> None:
         """Set or delete keys. The old values stay possible unless a healthy cluster has saved the new."""
+        if keys and all(self.remote_writer_of(key_slot(key)) for key in keys):
+            self._change_remotely(keys, value)
+            return
         is_certain = self._is_calm()
         for key in keys:
             self.values.setdefault(key, {None}).add(value)
         for master in filter(None, map(self.cluster.master_of, range(len(self.cluster.members)))):
             own = [key for key in keys if self._master_of(key) == master]
-            writes = [[b"DEL", key] if value is None else [b"SET", key, value] for key in own]
-            is_certain &= not own or self._succeeds(master, writes)
+            is_certain &= not own or self._succeeds(master, [_write(key, value) for key in own])
         is_certain &= all(map(self._master_of, keys))
         self.world.run(DURABLE_MS)
-        for address in self.cluster.addresses() if self.cluster.layout.persistence == "rdb" else ():
+        for address in (
+            self.cluster.addresses() if any(one.persistence == "rdb" for one in self.cluster.layouts) else ()
+        ):
             is_certain &= self._succeeds(address, [[b"SAVE"]])
         if is_certain and self._is_calm():
             self.values |= {key: {value} for key in keys}
+            self._is_unsaved = not self.cluster.layout.can_hibernate
+
+    def _change_remotely(self, keys: list[bytes], value: bytes | None) -> None:
+        """Write at the other site, which has no faults. A failback must bring each acknowledged write."""
+        for key in keys:
+            is_done = self._succeeds(self.remote_writer_of(key_slot(key)), [_write(key, value)])
+            self.values[key] = {value} if is_done else {value, *self.values[key]}
 
     def check(self) -> None:
         """Compare the keys with the model. A later check expects exactly the same values."""
@@ -67,12 +89,11 @@ class Scattered:
 
     def was_at_risk(self) -> bool:
         """Return whether a fault may have destroyed all storage of a shard."""
+        if self.cluster.layout.may_change:
+            return self._was_exposed
         volumes = self.cluster.layout.volumes
         is_ephemeral = volumes == "none" or (volumes == "local" and bool(self.cluster.removed))
-        return is_ephemeral and any(
-            one.effect in (Effect.PROCESS, Effect.MACHINE) or one.step.name == "delete-pod"
-            for one in self.disturbances.history
-        )
+        return is_ephemeral and any(map(_stops_members, self.disturbances.history))
 
     def _is_calm(self) -> bool:
         gentle = (Effect.CONTROL, Effect.PLANNED)
@@ -94,3 +115,11 @@ class Scattered:
         finally:
             connection.close()
         return outcomes[0] is not None and not any(isinstance(one, ErrorReply) for one in outcomes[0])
+
+
+def _write(key: bytes, value: bytes | None) -> Command:
+    return [b"DEL", key] if value is None else [b"SET", key, value]
+
+
+def _stops_members(disturbance: Disturbance) -> bool:
+    return disturbance.effect in (Effect.PROCESS, Effect.MACHINE) or disturbance.step.name == "delete-pod"

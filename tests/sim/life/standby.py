@@ -7,11 +7,12 @@ from __future__ import annotations
 
 from redoubt.data.keyspace.digest import dataset_digest
 from redoubt_operator.model.names import ANNOTATION_FORCE_PROMOTION
-from redoubt_operator.resource.spec import read_spec
 from testbed.simulator.world import CLIENT_PORT
+from tests.sim.invariants import writable_slots
 from tests.sim.life.cluster import Cluster
 from tests.sim.life.disturbances import Disturbances
 from tests.sim.life.layout import NO_ADDRESS, SITES, sites_of
+from tests.sim.life.script import Violation
 from tests.sim.managed_sites import ManagedSite
 
 PRIMARY, STANDBY = SITES
@@ -26,6 +27,7 @@ class Standby:
         self.cluster, self.world = cluster, cluster.world
         cluster.invariants.prefix = f"10.{cluster.kubernetes.network}."
         self._kubernetes = {PRIMARY: cluster.kubernetes}
+        self.primary, self._is_forced = PRIMARY, False
         self._sites = sites_of({})
         fields = {**cluster.fields, "shards": cluster.layout.standby, "replicasPerShard": 0}
         self.site = ManagedSite(self, STANDBY, PRIMARY, fields)
@@ -41,9 +43,30 @@ class Standby:
     def refresh(self) -> None:
         """Give both operators the current addresses, because the simulation has no load balancers."""
         self.site.refresh()
-        if (sites := sites_of({name: self.addresses(name) for name in SITES})) != self._sites:
+        if (sites := sites_of({name: self.addresses(name) for name in SITES}, self.primary)) != self._sites:
             self._sites = sites
-            self.cluster.edit(sites=read_spec({**self.cluster.fields, "sites": sites}).sites)
+            self.cluster.edit(sites=sites)
+
+    def choose(self, primary: str) -> None:
+        """Set `spec.sites.primary` at both sites."""
+        self.primary = primary
+        self.site.edit(primary=primary)
+        self.refresh()
+
+    def check_one_writer(self) -> None:
+        """Only a forced promotion may let both sites accept writes."""
+        cluster, now_ms = self.cluster, self.world.now_ms
+        running = [cluster.cluster(one) for one in cluster.addresses() if cluster.is_serving_master(one)]
+        writers = [one for one in running if writable_slots(one, now_ms)]
+        is_primary = any(not one.state.replication.is_standby for one in writers)
+        if is_primary and not self._is_forced and self.site.accepts_writes():
+            raise Violation("one master", "both sites accept writes")
+
+    def writer_of(self, slot: int) -> str:
+        """Return the member of this site that accepts writes to a slot, or ""."""
+        states = {at: one for at, one in self.site.states().items() if not one.replication.is_standby}
+        now_ms = self.world.now_ms
+        return next((at for at, one in states.items() if writable_slots(one.cluster, now_ms) >> slot & 1), "")
 
     def has_data(self) -> bool:
         return self.site.keys() > 0
@@ -60,6 +83,7 @@ class Standby:
         return _digests(primary) == _digests(standby)
 
     def force_promotion(self) -> None:
+        self._is_forced = True
         self.site.edit(primary=STANDBY)
         self.site.annotate(ANNOTATION_FORCE_PROMOTION, str(self.site.sites["epoch"]))
 

@@ -1,7 +1,7 @@
 """The table of steps. To add a fault or an operation, write its function here and add a row to `KINDS`.
 
-A function changes the cluster at once, or starts a `Disturbance`. No time passes in it, except in `wait`,
-`keys` and `fill`.
+A function changes the cluster at once, or starts a `Disturbance`. No time passes in it, except in the steps
+that wait or that write many keys.
 Most steps take these arguments:
 
 - `on` and `shard` name a member, as in `Life.victim`.
@@ -19,9 +19,10 @@ from typing import Any, Final
 
 from testbed.simulator.timed import POINTS
 from tests.sim.kubernetes import GRACE_MS, Placed
+from tests.sim.life import changes
 from tests.sim.life.clients import Connection
 from tests.sim.life.disturbances import NEVER, STANDBY, Disturbance, Effect
-from tests.sim.life.layout import Layout
+from tests.sim.life.layout import AMPLE_MEMORY, AMPLE_SIZE, TINY_MEMORY, TINY_SIZE, Layout
 from tests.sim.life.life import Life
 from tests.sim.life.model import SHAPES
 from tests.sim.life.namespace import STORE
@@ -207,7 +208,7 @@ def drain(life: Life, step: Step, victim: Placed) -> None:
 
 def save(life: Life, step: Step, victim: Placed) -> None:
     """Reach a save point on a member."""
-    command = {"rdb": b"BGSAVE", "aof": b"BGREWRITEAOF"}.get(life.layout.persistence)
+    command = {"rdb": b"BGSAVE", "aof": b"BGREWRITEAOF"}.get(life.cluster.wanted.persistence)
     if command and (connection := life.clients.connect(victim.address)):
         connection.send([[command]], lambda _: connection.close())
 
@@ -215,7 +216,7 @@ def save(life: Life, step: Step, victim: Placed) -> None:
 def scale(life: Life, step: Step) -> None:
     assert life.layout.reshards, "The step `scale` needs `cluster resharding=on`."
     life.disturbances.begin(step, Disturbance(Effect.PLANNED), 0)
-    life.cluster.edit(shards=step.number("shards"))
+    life.cluster.edit(shards=step.number("shards"))  # The Replicated topology rejects more than one.
     if life.standby is not None:
         life.standby.site.edit(shards=step.number("shards"))
 
@@ -234,6 +235,8 @@ def cut_sites(life: Life, step: Step) -> None:
 
 def hibernate(life: Life, step: Step) -> None:
     """Set spec.hibernate for a time."""
+    if not life.cluster.wanted.can_hibernate:
+        return
     pods = list(life.cluster.kubernetes.pods.values())
     disturbance = _begin(life, step, _on_pods(Effect.HIBERNATION, pods))
     life.cluster.edit(hibernate=True)
@@ -340,7 +343,8 @@ def observe(life: Life, step: Step) -> None:
         line = f"shard {journal.shard}: {' and '.join(members) or 'no member'} acknowledges writes"
         if recent and life.layout.topology == "Replicated" and not any(one.is_via_service for one in recent):
             line += ", but not through the Service"
-        life.output.append(line)
+        if line not in life.output:  # A shard that reshards has several journals.
+            life.output.append(line)
     for name in filter(None, step.word("conditions").split(",")):
         condition = life.cluster.condition(name)
         life.output.append(f"{name}: {condition['status']} ({condition['reason']})")
@@ -396,6 +400,23 @@ def _has_standby(layout: Layout) -> bool:
     return layout.standby > 0
 
 
+def _is_autoscaled(layout: Layout) -> bool:
+    return layout.autoscaling != "off"
+
+
+def _may_change(layout: Layout) -> bool:
+    return layout.may_change
+
+
+def _may_weaken(layout: Layout) -> bool:
+    """The checks of a standby site need a primary site that keeps its data and its topology."""
+    return layout.may_change and not layout.standby
+
+
+def _has_own_size(layout: Layout) -> bool:
+    return layout.may_change and layout.autoscaling == "off"
+
+
 # The table.
 
 Choices = Mapping[str, Sequence[str | int | None]]
@@ -418,6 +439,12 @@ class Kind:
         return "on" in self.choices
 
 
+def _change(
+    run: Callable[..., None], choices: Choices, applies: Callable[[Layout], bool] = _may_change
+) -> Kind:
+    return Kind(run, choices, 0, False, applies=applies)
+
+
 ON: Final[Choices] = {"on": ("master", "master", "master", "replica", "replica", "replica2")}
 LASTING: Final[Choices] = {"for": (None, None, None, None, 500, 2_000, 5_000, 9_000, 20_000)}
 MACHINES: Final[Choices] = {**ON, "scope": (None, None, "zone"), **LASTING}
@@ -430,6 +457,15 @@ RESTORES: Final[Choices] = {
     "claim": (None, None, "wrong"),
     "takes": (None, 12_000),
 }
+
+MODES: Final = ("none", "rdb", "rdb", "aof", "aof")
+STORAGE: Final[Choices] = {
+    "volumes": ("network",),
+    "size": (TINY_SIZE, TINY_SIZE, AMPLE_SIZE, "2Gi"),
+    "storageclass": (None, None, "fast"),
+}
+RECREATIONS: Final[Choices] = {"persistence": (None, "rdb", "aof", "aof"), "cascade": (None, "background")}
+DURABILITIES: Final = ("asynchronous", "asynchronous", "synchronous", "synchronous", "degrade", "fsync")
 
 KINDS: Final[dict[str, Kind]] = {
     "kill": Kind(kill, {**PODS, "for": (None, None, 1_500, 4_000, 9_000)}, 7),
@@ -486,9 +522,7 @@ KINDS: Final[dict[str, Kind]] = {
         hibernate, {"for": (1_000, 4_000, 4_000)}, 0, False, applies=lambda layout: layout.can_hibernate
     ),
     "keys": Kind(change_keys, {"do": ("delete", "delete", "set"), "every": (None, 2)}, 0, False, 300),
-    "fill": Kind(
-        fill, {"percent": (55, 55, 88, 88)}, 0, False, applies=lambda layout: layout.autoscaling != "off"
-    ),
+    "fill": Kind(fill, {"percent": (55, 55, 88, 88)}, 0, False, applies=_is_autoscaled),
     "back-up": Kind(back_up, {}, 0, False, applies=_has_schedule),
     "restore": Kind(restore, RESTORES, 0, False, applies=_has_schedule),
     "evict-jobs": Kind(evict_jobs, {}, 0, False, applies=_has_schedule),
@@ -496,6 +530,25 @@ KINDS: Final[dict[str, Kind]] = {
         scale_site, {"site": ("primary", "standby"), "shards": (1, 2, 3)}, 0, False, applies=_has_standby
     ),
     "cut-sites": Kind(cut_sites, {"for": (2_000, 9_000, 20_000)}, 0, applies=_has_standby),
+    # Only the seeds with `changes=on` draw the kinds from here to `workload`.
+    "set-persistence": _change(changes.edit, {"persistence": MODES}, _may_weaken),
+    "set-storage": _change(changes.edit, STORAGE, _has_own_size),
+    "set-topology": _change(changes.edit, {"topology": ("Cluster", "Replicated")}, _may_weaken),
+    "set-durability": _change(changes.edit, {"durability": DURABILITIES}, _may_weaken),
+    "set-replicas": _change(changes.edit, {"replicas": (0, 1, 1, 2)}, _may_weaken),
+    "set-memory": _change(changes.edit, {"memory": (TINY_MEMORY, "128Mi", "512Mi", "none")}, _has_own_size),
+    "restart": _change(changes.restart, {}),
+    "revert": _change(changes.revert, {}),
+    "recreate": _change(changes.recreate, RECREATIONS, _may_weaken),
+    "limit-range": _change(
+        changes.limit_range,
+        {"memory": (TINY_MEMORY, TINY_MEMORY, AMPLE_MEMORY), "for": (None, None, 20_000)},
+        _has_own_size,
+    ),
+    "quota": _change(changes.quota, {"room": (0, 0, 1), "for": (None, None, 20_000)}),
+    "calm-down": _change(changes.calm_down, {"for": (15_000, 25_000)}, _is_autoscaled),
+    "switch-sites": _change(changes.switch_sites, {"for": (1_000, 6_000, 12_000)}, _has_standby),
+    "await": Kind(changes.await_verdict, weight=0, is_fault=False),
     "workload": Kind(workload, weight=0, is_fault=False),
     "wait": Kind(wait, weight=0, is_fault=False),
     "observe": Kind(observe, weight=0, is_fault=False),

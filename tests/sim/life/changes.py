@@ -1,0 +1,127 @@
+"""The steps that change the spec or the namespace, for the runs with `changes=on`.
+
+A step of `edit` names fields of `Layout`. An edit that the API server would reject does nothing.
+`verdicts.py` judges what the status then reports.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Final
+
+from tests.sim.kubernetes import GRACE_MS
+from tests.sim.life.disturbances import Disturbance, Effect
+from tests.sim.life.layout import AMPLE_MEMORY, AMPLE_SIZE, TINY_MEMORY, TINY_SIZE, Layout
+from tests.sim.life.life import SAMPLE_MS, Life
+from tests.sim.life.script import Step, Violation
+from tests.sim.life.standby import PRIMARY, STANDBY
+from tests.sim.life.verdicts import IN_PROGRESS
+
+# An update waits 35 s for a full quota, and then replaces up to twelve members.
+VERDICT_MS_MAX: Final = 120_000
+# A fault or an outage can delay the verdict for as long as it lasts.
+DISTURBED_WAIT_MS: Final = 5_000
+
+
+def edit(life: Life, step: Step) -> None:
+    before = life.cluster.wanted
+    if _apply(life, step, replace(before, **step.arguments)):
+        life.earlier_layouts.append(before)
+
+
+def restart(life: Life, step: Step) -> None:
+    """Change the Pod template."""
+    edit(life, Step(step.name, {"template": life.cluster.wanted.template + 1}))
+
+
+def revert(life: Life, step: Step) -> None:
+    """Undo the latest edit, as `helm rollback` does."""
+    if life.earlier_layouts and _apply(life, step, life.earlier_layouts[-1]):
+        life.earlier_layouts.pop()
+
+
+def limit_range(life: Life, step: Step) -> None:
+    """Give new Pods without a limit this `memory`."""
+    policy = Disturbance(Effect.PLANNED, is_change=True, default_memory=step.word("memory"))
+    life.disturbances.begin(step, policy)
+
+
+def quota(life: Life, step: Step) -> None:
+    """Leave `room` for this many more Pods."""
+    pods_max = max(1, len(life.cluster.kubernetes.pods) + step.number("room"))
+    life.disturbances.begin(step, Disturbance(Effect.PLANNED, is_change=True, pods_max=pods_max))
+
+
+def recreate(life: Life, step: Step) -> None:
+    """Delete the resource, and create it again on its volumes, with the fields of this step.
+
+    With `cascade=background`, the creation does not wait for the end of the Pods.
+    The status ends with the resource, so a person first waits until it reports no fault and no loss.
+    """
+    cluster = life.cluster
+    has_report = cluster.holds("DataLost") or cluster.holds("CopiesKept")
+    if life.verdicts.faults() or has_report or not cluster.layout.can_hibernate:
+        return
+    pods = cluster.kubernetes.pods.values()
+    machines, victims = {one.pod.node for one in pods}, {one.address for one in pods}
+    closure = life.disturbances.begin(step, Disturbance(Effect.CLOSED, machines, victims))
+    cluster.delete()
+    if step.word("cascade") != "background":
+        life.world.run_until(lambda: not cluster.kubernetes.pods, GRACE_MS + SAMPLE_MS, "the Pods are gone")
+    life.audit.forget_observations()
+    cluster.recreate()
+    life.disturbances.end(closure)
+    edit(life, step.without("cascade"))
+
+
+def calm_down(life: Life, step: Step) -> None:
+    """Delete the ballast, and shorten the autoscaler's window for a time, so that the cluster shrinks."""
+    cluster = life.cluster
+
+    def set_window(window: str) -> None:
+        cluster.edit(autoscaling={**cluster.manifest["autoscaling"], "scaleDownDelay": window})
+
+    life.capacity.delete_ballast()
+    life.disturbances.begin(step, Disturbance(Effect.PLANNED, on_end=lambda: set_window("24h")))
+    set_window("2s")
+
+
+def switch_sites(life: Life, step: Step) -> None:
+    """Make the standby the primary site for a time. The failback may interrupt the switchover."""
+    standby = life.standby
+    assert standby is not None
+    if standby.primary == PRIMARY:
+        life.disturbances.begin(step, Disturbance(Effect.CLOSED, on_end=lambda: standby.choose(PRIMARY)))
+        standby.choose(STANDBY)
+
+
+def await_verdict(life: Life, step: Step) -> None:
+    """Wait as `helm upgrade --wait` does, and print the verdict."""
+    verdicts, began_ms = life.verdicts, life.world.now_ms
+    while verdicts.verdict() == IN_PROGRESS:
+        waited_ms = life.world.now_ms - began_ms
+        if waited_ms >= DISTURBED_WAIT_MS and not verdicts.must_decide():
+            break
+        if waited_ms >= VERDICT_MS_MAX:
+            raise Violation("verdict", f"the change neither finishes nor fails: {life.cluster.describe()}")
+        life.run(SAMPLE_MS)
+    verdicts.check()
+    life.output.append(verdicts.summary())
+
+
+def correct_mistakes(life: Life) -> None:
+    """Let a person withdraw the values that are too small, or else raise them."""
+    step, cluster = Step("revert"), life.cluster
+    if cluster.wanted.memory == TINY_MEMORY:
+        _apply(life, step, replace(cluster.wanted, memory=AMPLE_MEMORY))
+    if cluster.wanted.size == TINY_SIZE:
+        corrected = replace(cluster.wanted, size=AMPLE_SIZE)
+        if not _apply(life, step, replace(corrected, volumes="none")):
+            _apply(life, step, corrected)
+
+
+def _apply(life: Life, step: Step, layout: Layout) -> bool:
+    if layout == life.cluster.wanted or not life.cluster.change(layout):
+        return False
+    life.disturbances.begin(step, Disturbance(Effect.PLANNED, is_change=True), 0)
+    return True

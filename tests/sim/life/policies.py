@@ -1,0 +1,90 @@
+"""A namespace with a LimitRange and a ResourceQuota.
+
+The LimitRange gives a memory limit to each new Pod that has none. The quota counts Pods, including those that
+are terminating or have just ended. Neither affects a Pod that exists.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from copy import deepcopy
+from dataclasses import replace
+from typing import Any, Final
+
+from redoubt_operator.model import actions as do
+from redoubt_operator.model import names
+from redoubt_operator.model.observation import Admission, ApiRefusal
+from testbed.simulator.world import World
+from tests.redoubt_operator.created import pod_of
+from tests.sim.kubernetes import Kubernetes, Placed
+from tests.sim.operator_model import META
+
+RELEASE_MS: Final = 1_500  # The quota controller notices the end of a Pod after this time.
+
+
+class Refused(Exception):
+    """The API server has rejected an action, which ends its lane."""
+
+    def __init__(self, refusal: ApiRefusal) -> None:
+        super().__init__(refusal.text)
+        self.refusal = refusal
+
+
+class Policed(Kubernetes):
+    """Without a policy, this is a plain `Kubernetes`."""
+
+    def __init__(self, world: World) -> None:
+        super().__init__(world)
+        self.cluster_uid = META.uid
+        self.default_memory = ""
+        self.pods_max = 0  # 0 for no quota
+        self._counted_ms: list[int] = []  # Until when the quota counts each Pod that has ended.
+        # Whether a restarted container gets the current redis.conf. The kubelet's delay is left out.
+        self.updates_mounts = False
+        self.on_operator_deletion: Callable[[Placed], None] = lambda placed: None
+
+    def act(self, action: do.Action) -> None:
+        if isinstance(action, do.StorePasswords) and self.passwords is not None:
+            # Only the Secret's owner changes, which follows spec.storage.
+            owner_uid = "" if action.outlives_cluster else self.cluster_uid
+            self.passwords = replace(self.passwords, record=action.record, owner_uid=owner_uid)
+            return
+        placed = self.pods.get(action.pod) if isinstance(action, do.DeletePod) else None
+        if placed is not None and placed.pod.uid == action.uid and not placed.pod.is_terminating:
+            self.on_operator_deletion(placed)
+        super().act(action)
+
+    def dry_run(self, manifest: Mapping[str, Any]) -> Admission | None:
+        """Return a Pod as it would be admitted, or None if the quota refuses the Pod."""
+        pod = pod_of(self._with_defaults(manifest), 0, 0.0)
+        return None if self._is_full() else Admission(pod.revision, pod.memory_limit_bytes)
+
+    def _create_pod(self, manifest: Mapping[str, Any]) -> None:
+        name, shard = manifest["metadata"]["name"], int(manifest["metadata"]["labels"][names.LABEL_SHARD])
+        if self._is_full():
+            usage = f"requested: pods=1, used: pods={len(self.pods)}, limited: pods={self.pods_max}"
+            text = f'pods "{name}" is forbidden: exceeded quota: team, {usage}'
+            raise Refused(ApiRefusal(f"Pod {name}", text, shard))
+        super()._create_pod(self._with_defaults(manifest))
+
+    def _is_full(self) -> bool:
+        return 0 < self.pods_max <= len(self.pods) + sum(one > self.world.now_ms for one in self._counted_ms)
+
+    def _remove(self, placed: Placed) -> None:
+        if not placed.is_gone:
+            self._counted_ms.append(self.world.now_ms + RELEASE_MS)
+        super()._remove(placed)
+
+    def _with_defaults(self, manifest: Mapping[str, Any]) -> Mapping[str, Any]:
+        if not self.default_memory:
+            return manifest
+        admitted = deepcopy(dict(manifest))
+        resources = admitted["spec"]["containers"][0].setdefault("resources", {})
+        resources.setdefault("limits", {}).setdefault("memory", self.default_memory)
+        return admitted
+
+    def _start(self, placed: Placed) -> None:
+        host = self.world.hosts.get(placed.address)
+        if self.updates_mounts and host is not None and any(kind == "ConfigMap" for kind, _ in self.objects):
+            host.config = self._directives()
+        super()._start(placed)

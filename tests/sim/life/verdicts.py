@@ -1,0 +1,126 @@
+"""Check the changes of a spec against the servers, the Pods and the volumes.
+
+- The verdict that Helm and Flux read is Current only if the change is in force.
+- The verdict becomes Failed only if the change cannot finish, and then names a field or a policy.
+- The operator never deletes the last member of a shard that can hold the shard's data.
+
+The verdict follows sigs.k8s.io/cli-utils/pkg/kstatus. Which values cannot work follows from the constants in
+`layout.py`, and not from the product's own estimates.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+from redoubt.data.keyspace.memory import used_memory
+from redoubt_operator.resource import quantity
+from tests.sim.kubernetes import Placed
+from tests.sim.life.audit import NOTICE_MS
+from tests.sim.life.cluster import Cluster
+from tests.sim.life.disturbances import NEVER, Disturbance, Disturbances, Effect
+from tests.sim.life.layout import TINY_DATA_BYTES, TINY_MEMORY, TINY_SIZE
+from tests.sim.life.script import Violation
+
+CURRENT: Final = "Current"
+FAILED: Final = "Failed"
+IN_PROGRESS: Final = "InProgress"
+NAMES_CAUSE: Final = re.compile(r"spec\.\w+|ResourceQuota|LimitRange")
+# These operations add or replace Pods, but cannot keep a change from finishing.
+HARMLESS: Final = ("scale", "switch-over")
+
+
+class Verdicts:
+    """Raises a `Violation` as soon as a verdict is wrong."""
+
+    def __init__(self, cluster: Cluster, disturbances: Disturbances) -> None:
+        self.cluster, self.disturbances, self.world = cluster, disturbances, cluster.world
+        self._judged: set[tuple[str, int, str]] = set()
+        self._obstructed_ms = -NEVER  # When the change last had a reason to fail.
+        cluster.kubernetes.on_operator_deletion = self._check_deletion
+
+    def verdict(self) -> str:
+        cluster = self.cluster
+        if cluster.kubernetes.status.get("observedGeneration") != cluster.meta.generation:
+            return IN_PROGRESS
+        return (
+            FAILED if cluster.holds("Stalled") else IN_PROGRESS if cluster.holds("Reconciling") else CURRENT
+        )
+
+    def summary(self) -> str:
+        reason = f" ({self.cluster.condition('Stalled')['reason']})" if self.verdict() == FAILED else ""
+        return self.verdict() + reason
+
+    def faults(self) -> list[Disturbance]:
+        """Return the unsettled disturbances that are no changes of the spec or the namespace."""
+        causes = (one for one in self.disturbances.unsettled() if not one.drift_percent)
+        return [one for one in causes if not one.is_change and one.step.name not in HARMLESS]
+
+    def must_decide(self) -> bool:
+        """Return whether a verdict is due. A site waits for a password, which the simulation lacks."""
+        return not self.faults() and not self.cluster.layout.standby
+
+    def check(self) -> None:
+        cluster, verdict = self.cluster, self.verdict()
+        if self.faults() or self._cannot_finish():
+            self._obstructed_ms = self.world.now_ms
+        key = (cluster.meta.uid, cluster.meta.generation, verdict)
+        if key in self._judged:
+            return  # A pipeline acts on the first verdict.
+        self._judged.add(key)
+        if verdict == CURRENT and not self._may_have_changed() and (lack := cluster.not_in_force()):
+            raise Violation("verdict", f"the verdict is Current, but {lack}")
+        if verdict != FAILED:
+            return
+        message = cluster.condition("Stalled")["message"]
+        is_first = (cluster.meta.uid, cluster.meta.generation, CURRENT) not in self._judged
+        if self.world.now_ms - self._obstructed_ms > NOTICE_MS or (is_first and self._is_revert_of_mistake()):
+            raise Violation("verdict", f"the verdict is Failed, but the change can finish: {message}")
+        if not self.faults() and not NAMES_CAUSE.search(message):
+            raise Violation("verdict", f"the verdict is Failed, but names no field: {message}")
+
+    def _may_have_changed(self) -> bool:
+        """Return whether a fault may have undone what the operator saw."""
+        return any(one.effect is not Effect.MILD for one in self.faults())
+
+    def _is_revert_of_mistake(self) -> bool:
+        """Return whether the obstacle had ended before this generation, which must then never fail."""
+        return self._obstructed_ms < self.cluster.edited_ms and not self.faults()
+
+    def _cannot_finish(self) -> bool:
+        cluster, wanted = self.cluster, self.cluster.wanted
+        kubernetes, spec = cluster.kubernetes, cluster.spec
+        has_tiny_pods = wanted.memory == "none" and kubernetes.default_memory == TINY_MEMORY
+        has_tiny_volumes = wanted.volumes != "none" and wanted.size == TINY_SIZE
+        # Without a spare member, a shard needs an additional Pod to replace another.
+        needs_extra = any(one.replicas <= (one.durability != "asynchronous") for one in cluster.layouts)
+        shards = max(cluster.shards, len(cluster.members))
+        lacks_quota = 0 < kubernetes.pods_max < shards * (spec.members_per_shard + needs_extra)
+        cannot_hibernate = spec.hibernate and not wanted.can_hibernate
+        is_tiny = wanted.memory == TINY_MEMORY or has_tiny_pods or has_tiny_volumes
+        return is_tiny or lacks_quota or cannot_hibernate or self._cannot_merge()
+
+    def _cannot_merge(self) -> bool:
+        """Return whether a scale-in may lack headroom."""
+        cluster = self.cluster
+        is_limited = cluster.spec.autoscaling is not None or not all(
+            map(self._is_roomy, cluster.kubernetes.pods.values())
+        )
+        return is_limited and cluster.shards < len(cluster.members)
+
+    def _check_deletion(self, placed: Placed) -> None:
+        cluster, shard = self.cluster, placed.pod.shard or 0
+        if not cluster.is_running(placed.address) or cluster.spec.hibernate or shard >= cluster.shards:
+            return
+        is_large = used_memory(cluster.cluster(placed.address).state.keyspaces) > TINY_DATA_BYTES
+        others = [one for one in cluster.pods_of(shard) if one is not placed and not one.pod.is_terminating]
+        is_last = self._is_roomy(placed) and others and not any(map(self._is_roomy, others))
+        if is_large and is_last and placed.pod.node not in cluster.cordoned:
+            message = f"the operator deletes Pod {placed.pod.name}, the last member with room for the data"
+            raise Violation("replacement", message)
+
+    def _is_roomy(self, placed: Placed) -> bool:
+        claim, _ = self.cluster.kubernetes.volumes.get(placed.pod.claim, (None, None))
+        saves = all(one.persistence != "none" for one in self.cluster.layouts)
+        has_tiny_volume = claim is not None and claim.size_requested == TINY_SIZE and saves
+        return not has_tiny_volume and placed.pod.memory_limit_bytes != quantity.bytes_of(TINY_MEMORY)
