@@ -28,6 +28,7 @@ DISRUPTIONS = ["switchover", "killed-master", "deleted-pod", "rolling-update", "
 STEPS = ["create", *DISRUPTIONS, "backup", "cleanup"]
 KINDS = "rdc,rdb,pods,pvc,services,secrets,configmaps,pdb"
 SMALL = {"topology": "Replicated", "resources": RESOURCES}
+MISSING_IMAGE = "registry.invalid/redoubt-server:missing"
 SHORT_TIMEOUT = ("--timeout", "30")  # For the faults that only a timeout reveals.
 
 
@@ -124,6 +125,12 @@ def test_every_step_passes_with_the_defaults_and_namespace_rights(editor: Editor
 
 
 @pytest.mark.proof
+@pytest.mark.timeout(2 * TIMEOUT_S)
+def test_the_defaults_pass_where_the_platform_assigns_the_user(restrictive: Platform, tmp_path: Path) -> None:
+    check_passed(Editor(restrictive, tmp_path).run())
+
+
+@pytest.mark.proof
 @pytest.mark.timeout(3 * TIMEOUT_S)
 def test_the_production_sample_passes_beside_a_cluster_of_its_name_which_stays_untouched(
     editor: Editor,
@@ -158,10 +165,10 @@ def test_ctrl_c_removes_everything_and_passes_no_unfinished_step(editor: Editor)
 
 
 def test_a_missing_pull_secret_is_named(editor: Editor) -> None:
-    private = {"image": "redoubt-server:missing", "podTemplate": {"imagePullSecrets": [{"name": "registry"}]}}
+    private = {"image": MISSING_IMAGE, "podTemplate": {"imagePullSecrets": [{"name": "registry"}]}}
     causes = causes_of_failure(editor.run(spec=SMALL | private), "create")
     assert 'secrets "registry" not found' in causes
-    assert "redoubt-server:missing" in causes
+    assert MISSING_IMAGE in causes
 
 
 def test_a_volume_that_is_never_bound_is_named(editor: Editor) -> None:
@@ -188,7 +195,10 @@ def test_a_refused_service_update_is_named(editor: Editor) -> None:
     policy = "\n".join(json.dumps(head | {"kind": kind, "spec": spec}) for kind, spec in specs.items())
     editor.platform.kubectl("create", "-f", "-", input=policy)
     try:
-        assert message in causes_of_failure(editor.run(), "switchover")
+        steps = editor.run()
+        # On a busy machine, the operator can already change a selector while the Pods start.
+        failed = "switchover" if steps["create"]["result"] == "Passed" else "create"
+        assert message in causes_of_failure(steps, failed)
     finally:
         editor.platform.kubectl("delete", "-f", "-", input=policy)
 

@@ -82,7 +82,7 @@ def test_a_wrong_file_creates_nothing(tmp_path: Path, capsys: Capture, text: str
     assert said in ended.errors
 
 
-def first_step(api: FakeApi, capsys: Capture, own: dict[str, Any] | None = None) -> dict[str, Any]:
+def first_step(api: FakeApi, capsys: Capture, own: dict[str, Any]) -> dict[str, Any]:
     """Run the test against an API server without an operator."""
 
     async def scenario() -> None:
@@ -114,5 +114,5 @@ def test_pods_that_an_existing_service_would_select_are_not_created(
 def test_a_user_who_cannot_delete_the_cluster_creates_none(capsys: Capture) -> None:
     api = FakeApi()
     api.answers, api.words = [(403, {})], 'User "ada" cannot delete resource "redoubtclusters"'
-    assert first_step(api, capsys)["causes"] == [api.words]
+    assert first_step(api, capsys, {})["causes"] == [api.words]
     assert not has_created(api)

@@ -30,12 +30,12 @@ async def find_causes(cluster: TemporaryCluster) -> list[str]:
 
 
 async def client_failure(cluster: TemporaryCluster) -> Json:
-    """Return the client's last error with its longest pause, or {} if it has reported none in this step."""
+    """Return the pause so far, with the `error` if writes still fail. Empty if no write has failed."""
     with suppress(ApiError):  # The Pod may not exist or run yet.
         log = await cluster.kube.read_log(
             cluster.namespace, client_name(cluster.name), 1, container=CONTAINER
         )
-        return next((one for one in reports_in(log) if "error" in one), {})
+        return next((one for one in reports_in(log) if "id" not in one), {})
     return {}
 
 
@@ -72,7 +72,7 @@ async def _of_objects(cluster: TemporaryCluster) -> list[str]:
 
 async def _of_client(cluster: TemporaryCluster) -> list[str]:
     failure = await client_failure(cluster)
-    return [f"The client's last error: {failure['error']}"] if failure else []
+    return [f"The client's last error: {failure['error']}"] if "error" in failure else []
 
 
 def _problems(found: Json) -> Iterator[str]:

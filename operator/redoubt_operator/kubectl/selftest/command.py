@@ -17,6 +17,7 @@ from typing import Any, Final, TextIO
 from redoubt_operator.kube.client import Kube
 from redoubt_operator.kube.errors import ApiError
 from redoubt_operator.kubectl.operations import Refused
+from redoubt_operator.kubectl.selftest.assigned_user import assigns_user
 from redoubt_operator.kubectl.selftest.causes import client_failure, find_causes
 from redoubt_operator.kubectl.selftest.limits import PROGRESS_INTERVAL_S
 from redoubt_operator.kubectl.selftest.results import HEADER, StepResult, Verdict, document_of, lines_of
@@ -34,7 +35,10 @@ async def selftest(
     kube: Kube, namespace: str, spec: TemporarySpec, timeout_s: float, *, is_json: bool
 ) -> None:
     """Run the test and print its results. Raises Refused unless every step that applies has passed."""
-    cluster = TemporaryCluster(kube, namespace, spec.raw, timeout_s)
+    raw_spec = spec.raw
+    if spec.is_default and await assigns_user(kube, namespace):
+        raw_spec = raw_spec | {"podTemplate": {"user": "Platform"}}
+    cluster = TemporaryCluster(kube, namespace, raw_spec, timeout_s)
     run = _Run(cluster, partial(_print, sys.stderr if is_json else sys.stdout))
     run.show(f"Testing with the temporary RedoubtCluster {cluster.name} in namespace {namespace}.")
     if spec.untested:

@@ -4,6 +4,7 @@ A step returns a sentence about its result, or raises StepFailed or ApiError. `c
 client read every acknowledged write back.
 """
 
+import itertools
 import json
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
@@ -28,6 +29,8 @@ from redoubt_operator.plan.scaling.hibernation import HIBERNATED
 from redoubt_operator.resource.spec import PersistenceMode
 
 LOG_LINES: Final = 20  # The client adds at most one error line per second after a result.
+# A kubelet can miss a changed annotation until its next periodic sync, 90 s later. Each change causes a sync.
+POLLS_PER_REQUEST: Final = 6
 
 
 class StepSkipped(Exception):
@@ -55,7 +58,6 @@ class Scenario:
             self._cluster.owned_metadata, self._cluster.spec, state.pods[state.master], addresses
         )
         await self._kube.create_raw(PODS, pod)
-        # A kubelet can take a minute to notice a request that arrives while it starts the Pod.
         await self._cluster.poll("the client Pod started", self._running_client)
         nodes = {one["spec"]["nodeName"] for one in state.pods.values()}
         return f"{counted(len(state.pods), 'member')} on {counted(len(nodes), 'node')}."
@@ -172,11 +174,14 @@ class Scenario:
         """Send a request to the client, and wait for its result."""
         self._requests += 1
         pod = client_name(self._name)
-        annotations = {ANNOTATION_REQUEST: json.dumps({"id": self._requests, **request})}
-        await self._kube.merge_patch(PODS, self._namespace, pod, {"metadata": {"annotations": annotations}})
+        polls = itertools.count()
 
         async def result() -> Json | None:
             await self._running_client()
+            if (poll := next(polls)) % POLLS_PER_REQUEST == 0:
+                text = json.dumps({"id": self._requests, "poll": poll, **request})
+                patch = {"metadata": {"annotations": {ANNOTATION_REQUEST: text}}}
+                await self._kube.merge_patch(PODS, self._namespace, pod, patch)
             if (await self._cluster.read()).is_stalled:
                 raise StepFailed(f"The cluster stalled before {goal}.")
             reports = reports_in(

@@ -45,6 +45,7 @@ class TemporarySpec:
 
     raw: Json
     untested: tuple[str, ...]
+    is_default: bool
 
 
 def read_own_spec(source: str) -> Json:
@@ -78,7 +79,7 @@ def temporary_spec(own: Json | None, storage_class: str | None) -> TemporarySpec
         spec.setdefault("storage", dict(DEFAULT_SPEC["storage"]))["className"] = storage_class
     if "storage" in spec:
         spec["storage"]["reclaim"] = "Delete"
-    return TemporarySpec(spec, tuple(f"spec.{path}" for path in untested))
+    return TemporarySpec(spec, tuple(f"spec.{path}" for path in untested), own is None)
 
 
 def _check(manifest: Json) -> None:

@@ -4,7 +4,7 @@
 The program therefore imports only the standard library.
 
 The plugin sends a request in an annotation, which the kubelet copies to a file. The program prints JSON
-lines: a result for each request, and its last error while writes fail.
+lines: a result for each request, and its last error while writes fail, and the pause when they resume.
 """
 
 import json
@@ -99,6 +99,8 @@ class Writer:
         now_s = time.monotonic()
         if self._next:
             self._longest_pause_s = max(self._longest_pause_s, now_s - self._written_s)
+        if self._complained_s > self._written_s:  # The last error is no cause of a later failure.
+            _report({"pauseSeconds": self._longest_pause_s})
         self._written_s = now_s
         self._next += 1
 
