@@ -7,7 +7,8 @@ The audit trusts nothing that the product reports. It searches every process and
   seconds before a failover may also end with their Pod, after the status has named their file as such.
 - `known-loss-is-reported`: if the primary lacks a write, the status names a copy that has the write. DataLost
   is true if an operator has had time to see that the write was not replicated.
-- `no-loss-is-invented`: DataLost is false at every site that has never lacked an acknowledged write.
+- `no-loss-is-invented`: DataLost is false at every site that has never lacked an acknowledged write, unless a
+  person has waived the proof of a synchronous shard there. Nobody can then rule out a loss.
 - `linked-means-complete`: a standby that reports a link without lag serves the same writes as the primary.
 """
 
@@ -160,7 +161,8 @@ class Audited(Pair):
         if self.acknowledged <= self.served(self.primary):
             for site in self.sites.values():
                 [lost] = [one for one in site.kubernetes.status["conditions"] if one["type"] == "DataLost"]
-                is_right = lost["status"] == "False" or site.name in self._have_lacked
+                is_accepted = "lastDataLossOverride" in site.kubernetes.status
+                is_right = lost["status"] == "False" or site.name in self._have_lacked or is_accepted
                 assert is_right, f"no-loss-is-invented: {site.name}: {lost['message']}"
 
     def check_linked(self) -> None:
