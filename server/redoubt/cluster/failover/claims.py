@@ -85,6 +85,8 @@ class SlotClaims:
             return
         if sender.is_master:
             self.adopt(sender, message.config_epoch, message.slots, now_ms)
+        elif head.is_failed and head is not self.topology.myself and not message.slots:
+            self.update_candidate(sender, message, now_ms)  # It would never stand for a master without slots.
         newer = self.newer_owner(message.slots, message.config_epoch, head)
         if newer is not None:
             self.send_update(sender, newer, now_ms)
