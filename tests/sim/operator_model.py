@@ -253,7 +253,7 @@ class OperatorModel:
         known = unknown if isinstance(nodes, ErrorReply) else members.known_nodes(nodes)  # while it loads
         parsed = members.status_of(status)
         if pod.ip in self.kubernetes.released:
-            parsed = replace(parsed, witnesses_version=-1, unanswered="")
+            parsed = replace(parsed, witnesses_version=-1, unanswered="", refusing="")
         return Member(pod.uid, parsed, known, config, unknown, migrations)
 
     # Links.

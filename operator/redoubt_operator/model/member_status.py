@@ -107,6 +107,7 @@ class MemberStatus:
     attested: str = ""  # Those of them that cannot take this member for exited.
     lease_expired: bool = False
     unanswered: str = ""  # Comma-separated `node ID:milliseconds`: the peers that owe a PONG.
+    refusing: str = ""  # The same for the peers that seem to have exited.
     # The key of an unfinished restore or migration, "none", or empty if not reported.
     bootstrap_marker: str = ""
     out_of_sync: str = ""  # The replicated command that this replica could not apply.
@@ -217,6 +218,10 @@ class MemberStatus:
     @property
     def unanswered_ms(self) -> dict[str, int]:
         return _numbers_by_id(self.unanswered)
+
+    @property
+    def refusing_ms(self) -> dict[str, int]:
+        return _numbers_by_id(self.refusing)
 
     def required_offset(self, master_id: str) -> int:
         """Return the offset below which this member regards a replica of a failed master as stale."""

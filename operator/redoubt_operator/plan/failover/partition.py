@@ -8,17 +8,20 @@ from collections.abc import Iterator
 
 from redoubt_operator.model.tie_breaker import Record, State
 from redoubt_operator.model.timers import ELECTED_MS, LASTING_MS, LOST_MS, NODE_TIMEOUT_MS, SYMPTOM_MS
-from redoubt_operator.plan.core.view import ClusterView, Server, Shard
+from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Shard
 from redoubt_operator.plan.failover.quorum import voters, votes_missing
 
 
 def broken_links(view: ClusterView) -> dict[frozenset[str], int]:
     """Return the age of each broken link, by the node IDs of its ends."""
     links: dict[frozenset[str], int] = {}
+    # A member that is down or yielding refuses connections too. Otherwise something in between does that.
+    running = {one.node_id for one in view.servers if one.state is ServerState.UNREACHABLE}
     for server in view.servers:
         if server.status is None or server.is_busy:  # A server reads no PONG while a script runs.
             continue
-        for node_id, age_ms in server.status.unanswered_ms.items():
+        refusing = {one: age_ms for one, age_ms in server.status.refusing_ms.items() if one in running}
+        for node_id, age_ms in (refusing | server.status.unanswered_ms).items():
             link = frozenset((server.node_id, node_id))
             links[link] = max(age_ms, links.get(link, 0))
     ailing = {one.node_id for one in view.servers if one.status and one.status.symptom}

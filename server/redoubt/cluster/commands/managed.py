@@ -135,7 +135,7 @@ def status_pairs(cluster: Cluster, now_ms: int) -> list[tuple[str, str | int]]:
         ("voters-version", topology.voters_version),
         ("voters", ",".join(topology.voter_ids)),
         *cluster.lease.status(now_ms),
-        ("unanswered", cluster.notifications.describe(now_ms)),
+        *cluster.notifications.status(now_ms),
         *_database_status(cluster.state),
         ("client-directives", ",".join(sorted(cluster.state.config.client_changes))),
         ("bootstrap-marker", bootstrap_marker(cluster.state.keyspaces[0])),

@@ -49,7 +49,7 @@ class Notifications:
         if not self._is_connected():
             return
         self._connected_ms = now_ms
-        unanswered = self._unanswered_nodes(now_ms)
+        unanswered = self._unanswered_nodes(now_ms) + self._refusing_nodes(now_ms)
         is_unchanged = role_changes == self._role_changes and has_symptom == self._has_symptom
         if is_unchanged and unanswered == self._unanswered:
             return
@@ -60,22 +60,32 @@ class Notifications:
             if ctx is not None and not ctx.holds:
                 self.state.send(ctx, MESSAGE)
 
-    def describe(self, now_ms: int) -> str:
+    def status(self, now_ms: int) -> list[tuple[str, str | int]]:
         """Return `node-id:milliseconds` for each peer that owes a PONG, for REDOUBT STATUS."""
-        nodes = self._unanswered_nodes(now_ms)
-        return ",".join([f"{node.node_id}:{now_ms - node.ping_sent_ms}" for node in nodes])
+        return [
+            ("unanswered", _with_ages(self._unanswered_nodes(now_ms), now_ms)),
+            ("refusing", _with_ages(self._refusing_nodes(now_ms), now_ms)),
+        ]
 
     def _unanswered_nodes(self, now_ms: int) -> list[ClusterNode]:
-        """Return the overdue peers.
-
-        A peer that refuses connections has usually exited, which Kubernetes soon confirms. Such a peer counts
-        only after the node timeout, because a dead proxy of a service mesh refuses connections too.
-        """
-        timeout_ms = self.state.config.cluster_node_timeout
+        """Return the overdue peers, except those whose kernels keep proving an exit."""
         return [
             node
             for node in self.watchlist.watched
             if node.ping_sent_ms
-            and now_ms - node.ping_sent_ms >= (timeout_ms if now_ms - node.exited_ms < RENEW_MS else RENEW_MS)
+            and now_ms - max(node.ping_sent_ms, node.exited_ms) >= RENEW_MS
             and node.is_known
         ]
+
+    def _refusing_nodes(self, now_ms: int) -> list[ClusterNode]:
+        """Return the peers that have looked exited for the node timeout. A dead mesh proxy looks the same."""
+        timeout_ms = self.state.config.cluster_node_timeout
+        return [
+            node
+            for node in self.watchlist.watched
+            if node.ping_sent_ms and now_ms - node.ping_sent_ms >= timeout_ms and node.exited_ms
+        ]
+
+
+def _with_ages(nodes: list[ClusterNode], now_ms: int) -> str:
+    return ",".join([f"{node.node_id}:{now_ms - node.ping_sent_ms}" for node in nodes])
