@@ -240,7 +240,7 @@ class DevCluster:
         """Call the kubelet's control port. Raise RuntimeError if the kubelet refuses."""
         settings = self.settings
         request = urllib.request.Request(
-            f"http://{settings.control_plane_address}:{settings.control_port}{path}",
+            f"http://{settings.control_plane_host}:{settings.control_port}{path}",
             data=None if body is None else json.dumps(body).encode(),
             headers={"Authorization": f"Bearer {settings.admin_token}"},
         )
@@ -256,6 +256,8 @@ class DevCluster:
         missing = [name for name in NEEDED_COMMANDS if not shutil.which(name)]
         if missing:
             raise RuntimeError(f"{', '.join(missing)} not found. Install util-linux and openssl.")
+        if self._variables[MODE_VARIABLE] == Mode.IPV6 and (os.geteuid() != 0 or not shutil.which("ip")):
+            raise RuntimeError("the IPv6 mode needs root and the ip command of iproute2.")
         # Use another thread, because the caller may have an event loop.
         with tempfile.TemporaryDirectory() as staging, ThreadPoolExecutor(1) as thread:
             try:

@@ -59,8 +59,8 @@ class Component:
 
 def etcd(state: State, settings: Settings) -> Component:
     """Return a single etcd member without fsync."""
-    client = f"http://{settings.control_plane_address}:{settings.etcd_port}"
-    peer = f"http://{settings.control_plane_address}:{settings.etcd_peer_port}"
+    client = f"http://{settings.control_plane_host}:{settings.etcd_port}"
+    peer = f"http://{settings.control_plane_host}:{settings.etcd_peer_port}"
     return Component(
         "etcd",
         [
@@ -88,7 +88,7 @@ def apiserver(state: State, settings: Settings) -> Component:
         "kube-apiserver",
         [
             settings.binaries["kube-apiserver"],
-            f"--etcd-servers=http://{settings.control_plane_address}:{settings.etcd_port}",
+            f"--etcd-servers=http://{settings.control_plane_host}:{settings.etcd_port}",
             f"--bind-address={settings.control_plane_address}",
             f"--advertise-address={settings.control_plane_address}",
             f"--secure-port={settings.api_port}",

@@ -19,6 +19,7 @@ from redis.cluster import ClusterNode, RedisCluster
 
 from devcluster.cluster import DevCluster
 from devcluster.faults import Faults
+from devcluster.ipv6 import bracketed
 from devcluster.state import Mode
 from devcluster.workloads.cluster_writer import ClusterWriter
 from devcluster.workloads.dataset import reader
@@ -141,7 +142,7 @@ class Deployment:
         """
         leader = self.operator_leader()
         [pod] = [pod for pod in self.operator_pods() if pod["metadata"]["name"] == leader]
-        return f"http://{pod['status']['podIP']}:{CONSOLE_PORT}"
+        return f"http://{bracketed(pod['status']['podIP'])}:{CONSOLE_PORT}"
 
     def apply(self, **spec: Any) -> float:
         """Apply the resource with this spec, and return the monotonic time of the request."""
@@ -336,7 +337,7 @@ class Deployment:
 
     def scrape(self, host: str, port: int = METRICS_PORT) -> dict[str, float]:
         """Scrape a Prometheus endpoint, and return each metric summed over its labels."""
-        with urllib.request.urlopen(f"http://{host}:{port}/metrics", timeout=30) as answer:
+        with urllib.request.urlopen(f"http://{bracketed(host)}:{port}/metrics", timeout=30) as answer:
             lines = answer.read().decode().splitlines()
         metrics: dict[str, float] = {}
         for line in lines:

@@ -13,18 +13,18 @@ from __future__ import annotations
 import json
 import os
 import shutil
-import socket
 import subprocess
-import sys
 import time
 from collections.abc import Mapping
 from enum import StrEnum
+from ipaddress import ip_address
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from devcluster.commands import run
 from devcluster.kubelet.sized_volumes import why_no_sized_volumes
 from devcluster.node_faults import NodeFaults, drop_rules
+from devcluster.state import Mode
 
 if TYPE_CHECKING:
     from devcluster.cluster import DevCluster
@@ -137,9 +137,9 @@ class DevclusterFaults:
 
     @property
     def lacking(self) -> Mapping[Fault, str]:
-        reasons = dict.fromkeys(
-            (Fault.SILENT_LOSS, Fault.ISOLATE, Fault.SLOW, Fault.BAD_LINK), _why_no_packet_filter()
-        )
+        is_ipv6 = self._cluster.is_running and self._cluster.settings.mode == Mode.IPV6
+        no_filter = "the packet filter has only IPv4 rules" if is_ipv6 else _why_no_packet_filter()
+        reasons = dict.fromkeys((Fault.SILENT_LOSS, Fault.ISOLATE, Fault.SLOW, Fault.BAD_LINK), no_filter)
         if os.geteuid() != 0 or not shutil.which("strace"):
             reasons[Fault.BAD_DISK] = "delayed system calls need root and strace"
         reasons[Fault.FULL_DISK] = why_no_sized_volumes()
@@ -265,7 +265,7 @@ class SimulatedNodeFaults(NodeFaults):
 
     def heal(self, node: str) -> None:
         self._cluster.ask_kubelet("/node-faults/heal", {"node": node})
-        if not _why_no_packet_filter():
+        if Fault.BAD_LINK not in self._cluster.faults.lacking:
             self._drop(node, [])
 
     def _delay_disk(self, node: str, delay_s: int) -> None:
@@ -489,9 +489,11 @@ def _table_of(block: int) -> str:
 
 
 def undelivered_bytes(address: str) -> int:
-    """Count the bytes written to TCP connections from an IPv4 address that no peer has acknowledged."""
-    local = f"{int.from_bytes(socket.inet_aton(address), sys.byteorder):08X}:"
-    rows = (line.split() for line in Path("/proc/net/tcp").read_text().splitlines() if local in line)
+    """Count the bytes written to TCP connections from an address that no peer has acknowledged."""
+    parsed = ip_address(address)
+    local = "".join(f"{word:08X}" for word in memoryview(parsed.packed).cast("I")) + ":"
+    table = Path("/proc/net/tcp6" if parsed.version == 6 else "/proc/net/tcp")
+    rows = (line.split() for line in table.read_text().splitlines() if local in line)
     return sum(
         int(row[4].partition(":")[0], 16)
         for row in rows

@@ -16,16 +16,21 @@ import shutil
 import socket
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from enum import StrEnum
+from ipaddress import ip_network
 from pathlib import Path
 from typing import Final
+
+from devcluster import ipv6
 
 BLOCKS: Final = 64
 CLAIM_PORT: Final = 10249  # Outside the ephemeral range. The socket serves only as a lock.
 ENVIRONMENT_MARK: Final = (
     "REDOUBT_DEVCLUSTER_STATE"  # Set in every process of a devcluster, so `down` finds them all.
 )
+MACHINES: Final = 255  # The subnet of the control plane and the nodes. Lower subnets have a node's Pods.
+SERVICES: Final = 0x100  # The IPv6 subnet of the cluster IPs.
 MODE_VARIABLE: Final = "REDOUBT_DEVCLUSTER_MODE"
 
 
@@ -34,6 +39,7 @@ class Mode(StrEnum):
 
     PERMISSIVE = "permissive"
     RESTRICTIVE = "restrictive"  # See restrictive/.
+    IPV6 = "ipv6"  # The control plane, nodes, Pods and Services have only IPv6 addresses. See ipv6.py.
 
     @classmethod
     def selected(cls) -> Mode:
@@ -143,26 +149,39 @@ class Settings:
 
     @property
     def service_range(self) -> str:
+        if self.mode == Mode.IPV6:
+            return f"{ipv6.address(self.block, SERVICES, 0)}/112"
         return f"127.{96 + self.block}.0.0/16"
 
     @property
     def kubernetes_address(self) -> str:
         """The cluster IP of the Service `kubernetes`, which is the first in the range."""
-        return f"127.{96 + self.block}.0.1"
+        return str(ip_network(self.service_range)[1])
 
     @property
     def control_plane_address(self) -> str:
-        return f"{self.pod_prefix}.255.1"
+        return self.address(MACHINES, 1)
+
+    @property
+    def control_plane_host(self) -> str:
+        """The control plane's address as a URL needs it."""
+        return ipv6.bracketed(self.control_plane_address)
 
     @property
     def api_url(self) -> str:
-        return f"https://{self.control_plane_address}:{self.api_port}"
+        return f"https://{self.control_plane_host}:{self.api_port}"
 
     def node_name(self, index: int) -> str:
         return f"node-{index + 1}"
 
     def node_address(self, index: int) -> str:
-        return f"{self.pod_prefix}.255.{11 + index}"
+        return self.address(MACHINES, 11 + index)
+
+    def address(self, subnet: int, host: int) -> str:
+        """Return an address of this cluster's block."""
+        if self.mode == Mode.IPV6:
+            return ipv6.address(self.block, subnet, host)
+        return f"{self.pod_prefix}.{subnet}.{host}"
 
     def save(self, state: State) -> None:
         """Write the settings atomically."""
@@ -196,7 +215,7 @@ def claim_block(preferred: int | None = None) -> tuple[int, socket.socket]:
 def free_port(address: str, preferred: int) -> int:
     """Return `preferred` if it is free, or else any free port. Another program may listen on 0.0.0.0."""
     for port in (preferred, 0):
-        with socket.socket(socket.AF_INET, socket.SOCK_STREAM) as probe:
+        with socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET) as probe:
             probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             try:
                 probe.bind((address, port))
@@ -207,19 +226,31 @@ def free_port(address: str, preferred: int) -> int:
 
 
 def new_settings(block: int, nodes: int, binaries: dict[str, str], earlier: Settings | None) -> Settings:
-    """Choose ports and a token. Reuse the token in `earlier`, so that an old kubeconfig stays valid."""
-    control_plane = f"127.{10 + block}.255.1"
-    return Settings(
+    """Prepare the addresses, and choose ports and a token. An `earlier` token keeps a kubeconfig valid."""
+    draft = Settings(
         block=block,
         nodes=nodes,
-        api_port=free_port(control_plane, 6443),
-        etcd_port=free_port(control_plane, 2379),
-        etcd_peer_port=free_port(control_plane, 2380),
-        kubelet_port=free_port(f"127.{10 + block}.255.11", 10250),
-        control_port=free_port(control_plane, 10255),
+        api_port=6443,
+        etcd_port=2379,
+        etcd_peer_port=2380,
+        kubelet_port=10250,
+        control_port=10255,
         admin_token=earlier.admin_token if earlier else secrets.token_urlsafe(32),
         binaries=binaries,
         mode=earlier.mode if earlier else Mode.selected(),  # The data in etcd fits only one mode.
+    )
+    control_plane = draft.control_plane_address
+    if draft.mode == Mode.IPV6:
+        ipv6.add_route(block)
+        for address in (control_plane, *map(draft.node_address, range(nodes))):
+            ipv6.make_bindable(address)
+    return replace(
+        draft,
+        api_port=free_port(control_plane, draft.api_port),
+        etcd_port=free_port(control_plane, draft.etcd_port),
+        etcd_peer_port=free_port(control_plane, draft.etcd_peer_port),
+        kubelet_port=free_port(draft.node_address(0), draft.kubelet_port),
+        control_port=free_port(control_plane, draft.control_port),
     )
 
 

@@ -17,7 +17,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from devcluster import control_plane
+from devcluster import control_plane, ipv6
 from devcluster.certificates import make_certificates, write_kubeconfig
 from devcluster.control_plane import Component
 from devcluster.faults import remove_filter
@@ -157,6 +157,8 @@ def main() -> int:
     finally:
         supervisor.stop()
         remove_filter(block)
+        if settings.mode == Mode.IPV6:
+            ipv6.remove(block)
         claim.close()
     return 0
 

@@ -14,6 +14,7 @@ import signal
 from collections.abc import Coroutine
 from typing import Any, Final
 
+from devcluster.ipv6 import make_bindable
 from devcluster.kubelet.api import ApiClient, Object, WatchCache, key_of
 from devcluster.kubelet.container import Container
 from devcluster.kubelet.context import Context
@@ -171,8 +172,9 @@ class Kubelet:
             number = self._next_address.get(node.name, ADDRESSES_PER_NODE.start)
             following = number + 1 if number + 1 in ADDRESSES_PER_NODE else ADDRESSES_PER_NODE.start
             self._next_address[node.name] = following
-            address = f"{self._settings.pod_prefix}.{node.index + 1}.{number}"
+            address = self._settings.address(node.index + 1, number)
             if address not in self._addresses:
+                make_bindable(address)
                 self._addresses[address] = uid
                 return address
         raise RuntimeError(f"{node.name} has no free pod address")

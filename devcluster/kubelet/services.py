@@ -14,6 +14,7 @@ import itertools
 import logging
 from typing import Final
 
+from devcluster.ipv6 import make_bindable
 from devcluster.kubelet.api import ApiClient, Key, Object, WatchCache, key_of
 from devcluster.kubelet.endpoints import EndpointWriter, pods_behind
 from devcluster.kubelet.forwarding import Backend, Front
@@ -72,6 +73,7 @@ class ServiceForwarder:
         def connected() -> asyncio.Protocol:
             return Front(lambda: self._choose(key, port, turn))
 
+        make_bindable(address)
         for tries in range(BIND_TRIES):
             try:
                 server = await loop.create_server(connected, address, port)

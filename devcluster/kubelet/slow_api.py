@@ -14,6 +14,7 @@ from typing import Final
 
 from aiohttp import web
 
+from devcluster.ipv6 import bracketed
 from devcluster.kubelet.api import ApiError, Object
 from devcluster.kubelet.context import Context
 
@@ -52,7 +53,7 @@ class SlowApi:
         runner = web.AppRunner(application, access_log=None)
         await runner.setup()
         await web.TCPSite(runner, address, 0, ssl_context=tls).start()
-        return f"https://{address}:{runner.addresses[0][1]}/"
+        return f"https://{bracketed(address)}:{runner.addresses[0][1]}/"
 
     async def _review(self, request: web.Request) -> web.Response:
         review = await request.json()

@@ -39,10 +39,6 @@ class NodeSettings(Settings):
         return "10.96.0.0/16"
 
     @property
-    def kubernetes_address(self) -> str:
-        return "10.96.0.1"
-
-    @property
     def control_plane_address(self) -> str:
         return CONTROL_PLANE
 

@@ -7,15 +7,17 @@ import signal
 import socket
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from ipaddress import ip_address, ip_network
 from pathlib import Path
 from typing import Any
 
 import pytest
 
+from devcluster import ipv6
 from devcluster.cluster import DevCluster
 from devcluster.faults import Fault
 from devcluster.pytest_plugin import GO_TUNING
-from devcluster.state import ENVIRONMENT_MARK, State, claim_block, supervisor_pid
+from devcluster.state import ENVIRONMENT_MARK, Mode, State, claim_block, supervisor_pid
 from tests.devcluster.conftest import wait_ready
 
 SLEEPER: dict[str, Any] = {
@@ -115,3 +117,19 @@ def test_a_cluster_that_does_not_come_up_leaves_its_logs_and_no_process(
         pass
     assert pids_of(own.state) == []
     assert list((own.state.root / "logs").iterdir()) != []
+
+
+@pytest.mark.cluster
+@pytest.mark.proof
+@pytest.mark.skipif(os.geteuid() != 0, reason="the IPv6 mode needs root")
+def test_the_ipv6_mode_has_only_ipv6_addresses_and_removes_them(tmp_path: Path) -> None:
+    with DevCluster(nodes=1, state=tmp_path / "state", variables=GO_TUNING, mode=Mode.IPV6) as cluster:
+        cluster.apply(SLEEPER)
+        wait_ready(cluster, "default", "sleeper")
+        status, service = cluster.pod("sleeper")["status"], cluster.get("service", "kubernetes")["spec"]
+        addresses = [status["podIP"], status["hostIP"], *service["clusterIPs"]]
+        block = ip_network(ipv6.prefix(cluster.settings.block))
+        assert all(ip_address(one) in block for one in addresses)
+    for address in addresses:
+        with socket.socket(socket.AF_INET6) as probe, pytest.raises(OSError, match="Cannot assign"):
+            probe.bind((address, 0))

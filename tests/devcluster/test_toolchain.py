@@ -47,7 +47,7 @@ def only_fakes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return tmp_path / "path"
 
 
-@pytest.mark.parametrize(("wanted", "package"), [("", "1.34.3"), ("1.29", "1.29.4")])
+@pytest.mark.parametrize(("wanted", "package"), [("", "1.34.3"), ("1.29", "1.29.4"), ("1.31", "1.31.4")])
 def test_a_version_with_a_package_is_downloaded_once_and_needs_no_go(
     only_fakes: Path, monkeypatch: pytest.MonkeyPatch, wanted: str, package: str
 ) -> None:
@@ -83,9 +83,17 @@ def test_a_version_without_a_package_is_built(
     assert etcd.exists() and etcd.parent.name.startswith(f"kubernetes-{built}")
 
 
+def test_a_version_with_only_a_package_is_not_replaced_by_another(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("REDOUBT_KUBERNETES", "1.31")
+    with pytest.raises(prebuilt.NoPackage):
+        toolchain.binaries()
+
+
 def test_an_unknown_version_is_refused_with_the_known_ones(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("REDOUBT_KUBERNETES", "1.3")
-    with pytest.raises(RuntimeError, match=r"'1\.3'\. Use one of 1\.29, 1\.34, 1\.36\."):
+    with pytest.raises(
+        RuntimeError, match=r"'1\.3'\. Use one of 1\.29, 1\.30, 1\.31, 1\.32, 1\.33, 1\.34, 1\.36\."
+    ):
         toolchain.binaries()
 
 
