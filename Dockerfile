@@ -9,18 +9,24 @@
 # BASE      a Debian-like image with python3 >= 3.11; `tools/lock` pins the default by digest
 # REVISION  the abbreviated commit for `redoubt-server --version`, because the build context has no .git
 # VERSION   the release version for the image label
+# UPDATED   any text; a new value installs the security updates again instead of using the build cache
 # BUILD     release for the profile-guided server, or quick for a slower server that compiles sooner
 
-ARG BASE=python:3.11-slim-trixie@sha256:0dd364ba7e10242f07755449e3a3d0e35f9efd987952737b90def6709ab0c5ce
+ARG BASE=python:3.13-slim-trixie@sha256:70729b46c69b4f1e97c4822c1af3df53a1476cf5ddc6c087c0c10bc3a5678c2f
 # The licenses of everything that an image adds to its base. The build fails if a component needs another license.
 ARG SERVER_LICENSES="Apache-2.0 AND 0BSD AND Artistic-2.0 AND BSD-2-Clause AND BSD-3-Clause \
 AND BSD-3-Clause-Open-MPI AND BSL-1.0 AND CC0-1.0 AND GPL-3.0-or-later WITH GCC-exception-3.1 AND ICU AND ISC \
 AND LGPL-2.1-only AND LGPL-2.1-or-later AND MIT AND MPL-2.0 AND NAIST-2003 AND PSF-2.0 AND Unicode-3.0 AND Zlib"
 ARG OPERATOR_LICENSES="${SERVER_LICENSES} AND Apache-2.0 WITH LLVM-exception AND MIT-0 AND Unicode-DFS-2016"
 
+# The pinned base lacks the security updates that Debian has published since. A cached layer lacks them too, so
+# tools/image passes the date. The compilers start from the plain base, so that a new date compiles nothing again.
 FROM ${BASE} AS base
+ARG UPDATED=
+RUN apt-get update && DEBIAN_FRONTEND=noninteractive apt-get upgrade -y --no-install-recommends --with-new-pkgs \
+ && apt-get clean && rm -rf /var/lib/apt/lists/*
 
-FROM base AS tools
+FROM ${BASE} AS tools
 ENV PIP_DISABLE_PIP_VERSION_CHECK=1 PIP_NO_CACHE_DIR=1 PIP_ROOT_USER_ACTION=ignore
 RUN command -v cc >/dev/null && test -e "$(python3 -c 'import sysconfig; print(sysconfig.get_path("include"))')/Python.h" \
  || { apt-get update && apt-get install -y --no-install-recommends gcc libc6-dev \
