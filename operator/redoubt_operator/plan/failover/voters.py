@@ -31,8 +31,8 @@ def reconcile_voters(spec: ClusterSpec, view: ClusterView, shard: Shard, draft: 
     listed = master.status.voter_ids
     newest = max((status.voters_version for _, status in others), default=0)
     version = master.status.voters_version
-    if version < 0:
-        return  # An older server version without voter lists.
+    if version < 0 or master.pod.name in view.pods_with_old_topology:
+        return  # An older server version or the Cluster topology has no voter lists.
     behind = [one for one, status in others if 0 <= status.voters_version < version]
     is_whole = _is_fully_healthy(spec, view, shard, master)
     because = (
@@ -127,5 +127,7 @@ def _clear_voters(
 def _send_voters(
     view: ClusterView, server: Server, version: int, ids: tuple[str, ...], because: str, draft: Draft
 ) -> None:
+    if server.pod.name in view.pods_with_old_topology:
+        return  # The refusal would end the lane, and with it the update that replaces this member.
     transitions = view.seen.lease_transitions
     draft.do(NameVoters(target(server), version, transitions, ids, because, server.shard))
