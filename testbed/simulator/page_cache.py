@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from random import Random
 
-from redoubt.interfaces import AppendFile, CloseFile, Effect, RemoveFile, SaveFile, SyncFile
+from redoubt.interfaces import AppendFile, CloseFile, Effect, RemoveFile, SaveFile, SyncFile, WriteFile
 
 
 class PageCache:
@@ -24,8 +24,10 @@ class PageCache:
             self._synced_sizes.setdefault(effect.path, effect.at)
         elif isinstance(effect, SaveFile) and not effect.is_synced:
             self._replaced.setdefault(effect.path, disk.get(effect.path, b""))
-        elif isinstance(effect, (AppendFile, SaveFile, SyncFile, CloseFile)) or (
-            isinstance(effect, RemoveFile) and not effect.is_temporary
+        elif (
+            isinstance(effect, (AppendFile, SaveFile, SyncFile, CloseFile))
+            or (isinstance(effect, RemoveFile) and not effect.is_temporary)
+            or (isinstance(effect, WriteFile) and effect.is_last)
         ):
             self._synced_sizes.pop(effect.path, None)
             self._replaced.pop(effect.path, None)

@@ -95,6 +95,7 @@ class Clients:
         self.forms: list[str] = ["plain"]
         self.active_since_ms = 0
         self._served: set[Placed] = set()
+        self._just_read: set[tuple[Connection, Journal]] = set()
         if cluster.layout.topology == "Replicated" or cluster.layout.may_change:
             self._loop(None, None)
 
@@ -183,7 +184,11 @@ class Clients:
 
     def _request(self, connection: Connection, journal: Journal, finish: Callable[[bool], None]) -> None:
         form = self.random.choice(self.forms)
-        if self.cluster.layout.is_synchronous and self.random.random() < 0.3:
+        # A client that serves several journals in turn would otherwise leave one without writes for seconds.
+        is_write_due = self.cluster.layout.reshards and (connection, journal) in self._just_read
+        self._just_read.discard((connection, journal))
+        if self.cluster.layout.is_synchronous and self.random.random() < 0.3 and not is_write_due:
+            self._just_read.add((connection, journal))
             self._read(connection, journal, finish)
         elif form == "pop":
             write = journal.new_write(None)
