@@ -147,8 +147,9 @@ def _compare(life: Life) -> dict[Journal, bytes]:
         ]
         return all(len(one) == 1 for one in digests)
 
-    if not _reaches(life, lambda: cluster.is_healthy() and are_equal(), WRITE_MS_MAX):
-        raise Violation("data", "a replica that is in sync differs from its master")
+    # After a partition, TCP can take as long again to deliver an idle master's last writes.
+    if not _reaches(life, lambda: cluster.is_healthy() and are_equal(), RECOVERY_MS_MAX):
+        raise Violation("data", "a replica keeps differing from its master")
     life.clients.follow_slots()
     if life.layout.reshards:
         life.scattered.check()
