@@ -31,7 +31,7 @@ from redoubt_operator.resource.maxmemory import MIB, memory_limit_bytes
 from redoubt_operator.resource.spec import ClusterSpec
 
 # A volume holds the base of an AOF, a snapshot, and the next snapshot while it is written. With that much
-# free space, a member needs no trial. Less can suffice, because snapshots are compressed.
+# free space, one save is enough. Less can suffice, because snapshots are compressed.
 COPIES_ON_VOLUME: Final = 3
 TRIAL_SAVES: Final = 2  # The second save needs room beside the first snapshot, like every later save.
 
@@ -125,4 +125,6 @@ def _must_save(server: Server) -> bool:
         return False
     has_ample_space = status.disk_free_bytes >= COPIES_ON_VOLUME * status.dataset_bytes + FREE_BYTES_MIN
     is_unknown = status.disk_free_bytes < 0
-    return bool(status.write_error) or not (has_ample_space or is_unknown or status.saves >= TRIAL_SAVES)
+    # A full sync writes no file, so without the first save a finished move would leave the volumes empty.
+    saves_wanted = 1 if has_ample_space or is_unknown else TRIAL_SAVES
+    return bool(status.write_error) or status.saves < saves_wanted

@@ -282,7 +282,7 @@ def test_storage_can_be_withdrawn_after_a_smaller_shard_has_moved():
     [
         ({"storage": {"size": "70Mi"}}, False, True),  # Smaller than the data in memory, which compresses.
         ({"storage": {"size": "70Mi"}}, True, False),
-        ({"storage": {"size": "1Gi"}}, False, False),
+        ({"storage": {"size": "1Gi"}}, False, True),
         ({"storage": {"size": "10Mi"}, "persistence": {"mode": "none"}}, False, False),
     ],
 )
