@@ -116,4 +116,7 @@ def replace_master(stage, shard, how):
     else:
         stage.must(replica, "CLUSTER", "FAILOVER")
     stage.world.run_until(lambda: stage.master_of(shard) == replica, 20_000, "the replica is promoted")
-    stage.world.run(5_000)
+    other = stage.cluster(stage.master_of(1 - shard)).topology
+    for _ in range(100):
+        stage.world.run(50)
+        assert None not in other.owners, "an open slot has lost its owner"

@@ -197,10 +197,10 @@ class SlotClaims:
         return None
 
     def _winnable(self, claimant: ClusterNode, epoch: int, claimed: int) -> int:
-        """Return the claimed slots that the claim wins. Only its source wins a slot that is IMPORTING."""
+        """Return the claimed slots that the claim wins. Only the source's shard wins an IMPORTING slot."""
         won = claimed & ~claimant.slots if claimant.slots else claimed
         for slot, source in self.topology.importing.items():
-            if source is not claimant:
+            if source is not claimant and not source.shard_id == claimant.shard_id != "":
                 won &= ~(1 << slot)
         for node in self.topology.owners_of(won):
             won &= ~held_since(node, epoch)
