@@ -19,10 +19,12 @@ from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Sh
 from redoubt_operator.plan.failover.sick_master import handover_cause
 from redoubt_operator.plan.members.pod_repair import is_booting
 from redoubt_operator.plan.status.search_status import indexed_percent
+from redoubt_operator.resource import quantity
 
 METRICS_PERIOD_S: Final = 30.0
 METRICS_STEP: Final = 5  # Percentage points.
 KEYS_STEP: Final = 100  # Smaller changes are noise from jobs and locks.
+UNLIMITED_BYTES_MIN: Final = 100 << 20  # Without maxmemory, percentages refer to at least this much memory.
 
 METRICS: Final = ("memory", "memoryUsed", "hitRate", "evictedPerSecond", "keys")
 
@@ -210,6 +212,11 @@ def _has_changed(before: Mapping[str, Any], fresh: Mapping[str, Any]) -> bool:
     fewer, more = sorted((before.get("keys", 0), fresh.get("keys", 0)))
     if more - fewer >= max(fewer, KEYS_STEP) and "keys" in fresh:
         return True
+    if "memory" not in fresh and "memoryUsed" in fresh:
+        # Without maxmemory there is no percentage, but `kubectl redoubt check` relies on the usage.
+        less, most = sorted(quantity.bytes_of(one.get("memoryUsed", "0")) or 0 for one in (before, fresh))
+        if 100 * (most - less) >= METRICS_STEP * max(most, UNLIMITED_BYTES_MIN):
+            return True
     return any(
         name in before and name in fresh and abs(fresh[name] - before[name]) >= METRICS_STEP
         for name in ("memory", "hitRate")

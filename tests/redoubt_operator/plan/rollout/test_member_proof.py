@@ -219,6 +219,32 @@ def test_a_halt_is_predicted_only_if_a_larger_member_would_be_given_up():
     assert objection() == ""
 
 
+@pytest.mark.parametrize(("added_keys", "is_shown"), [(2, False), (60, True)])
+def test_the_status_follows_the_memory_usage_without_a_limit(added_keys, is_shown):
+    """A prediction uses the status if it cannot scrape the Pods."""
+
+    def shown():
+        return world.status["shards"][0]["members"][0]["memoryUsed"]
+
+    class Measured(Admitting):
+        def _member(self, host, told_names, users):
+            member = super()._member(host, told_names, users)
+            if isinstance(member.status, Unknown) or isinstance(member.sample, Unknown):
+                return member
+            return replace(
+                member, sample=replace(member.sample, used_memory_bytes=member.status.dataset_bytes)
+            )
+
+    world = Measured(**UNLIMITED)
+    world.converge()
+    world.write(100)
+    world.run(70)
+    before = shown()
+    world.write(added_keys)
+    world.run(70)
+    assert (shown() != before) == is_shown
+
+
 def test_a_failover_to_a_new_volume_does_not_end_its_trial():
     world = filled(update={"surge": False})
     first = world.master(0)
