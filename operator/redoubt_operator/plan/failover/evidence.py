@@ -25,6 +25,8 @@ def proof_of_master_death(view: ClusterView, shard: Shard) -> str:
         if not was_restarted and (not server.node_id or server.node_id in owner_ids):
             return ""
     for server in shard.servers:
+        if server.node_id in owner_ids and server.is_idle_master and server.status and server.status.imports:
+            return ""  # Members are read one by one. This one has claimed its first slots since its reply.
         if server.node_id in owner_ids or server.state in (ServerState.DEAD, ServerState.LOST):
             return _how_it_died(server)
     return "its Pod no longer exists"
