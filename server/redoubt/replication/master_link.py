@@ -272,8 +272,10 @@ class MasterLink(LinkOwner):
         elif self._awaits_reserve:
             self._awaits_reserve = False
         elif self.stage == SENT_PING:
-            # A master that requires a password rejects PING, but accepts AUTH.
-            if line.startswith("-") and not line.startswith(("-NOAUTH", "-NOPERM", "-ERR operation not")):
+            # A master that requires a password rejects PING, but accepts AUTH. A master with a full disk
+            # rejects PING too, and needs a replica that can take over.
+            is_tolerated = line.startswith(("-NOAUTH", "-NOPERM", "-ERR operation not", "-MISCONF"))
+            if line.startswith("-") and not is_tolerated:
                 self._fail(f"the master answered PING with {line!r}")
             else:
                 self._send_replconf()
