@@ -18,8 +18,9 @@ from pathlib import Path
 from typing import Any, BinaryIO, Final
 
 WRITE_INTERVAL_S: Final = 0.02  # Also the resolution of a measured pause.
+# Above the 1.9 s for which a restarted master holds a command. A dead connection adds up to this to a pause.
 SOCKET_TIMEOUT_S: Final = 2.0
-ERROR_INTERVAL_S: Final = 1.0
+ERROR_INTERVAL_S: Final = 1.0  # Keeps a result within the log lines that the plugin reads.
 BATCH_KEYS: Final = 1000
 TAGS: Final = "bca"  # The slots 3300, 7365 and 15495, which belong to different shards of three.
 
