@@ -43,11 +43,11 @@ def end(life: Life, uses_porcupine: bool = False) -> None:
     correct_mistakes(life)
     if life.standby is not None:
         _match_shards(life, life.standby)
-    _recover(life)
+    recover(life)
     if life.layout.may_change:
         _finish_changes(life)
-    _check_writable(life)
-    histories = _compare(life)
+    check_writable(life)
+    histories = compare(life)
     lost = {journal: journal.check_history(history) for journal, history in histories.items()}
     for journal in histories:
         life.audit.check_one_master(journal)
@@ -62,20 +62,20 @@ def end(life: Life, uses_porcupine: bool = False) -> None:
     life.output.append(f"DataLost: {loss['status']} ({loss['reason']})")
     if life.standby is not None:
         _await_standby(life, life.standby)
-    _expose_damage(life, histories)
+    expose_damage(life, histories)
     if life.layout.may_change:
         _finish_changes(life)
     if life.layout.may_change and life.layout.can_hibernate and life.standby is None:
         perform(life, Step("recreate", {"persistence": "rdb" if life.layout.persistence == "aof" else "aof"}))
-        _check_unchanged(life, histories, "the last recreation")
+        check_unchanged(life, histories, "the last recreation")
         _finish_changes(life)
     if life.layout.reshards and life.cluster.shards > 1:
         perform(life, Step("keys", {"do": "delete", "every": 2}))
         if life.layout.autoscaling != "off":
             life.capacity.release()
         perform(life, Step("scale", {"shards": 1}))
-        _check_unchanged(life, histories, "the last scale-in")
-        _expose_damage(life, histories, saves=False)
+        check_unchanged(life, histories, "the last scale-in")
+        expose_damage(life, histories, saves=False)
     if life.standby is not None:
         _await_standby(life, life.standby)
         _promote(life, life.standby)
@@ -83,7 +83,7 @@ def end(life: Life, uses_porcupine: bool = False) -> None:
         _check_backups(life, life.backups, {write for writes in lost.values() for write in writes})
 
 
-def _reaches(life: Life, condition: Callable[[], bool], limit_ms: int) -> bool:
+def reaches(life: Life, condition: Callable[[], bool], limit_ms: int) -> bool:
     end_ms = life.world.now_ms + limit_ms
     while not condition():
         if life.world.now_ms >= end_ms:
@@ -92,7 +92,7 @@ def _reaches(life: Life, condition: Callable[[], bool], limit_ms: int) -> bool:
     return True
 
 
-def _recover(life: Life) -> None:
+def recover(life: Life) -> None:
     cluster, began_ms = life.cluster, life.world.now_ms
 
     def has_recovered() -> bool:
@@ -101,7 +101,7 @@ def _recover(life: Life) -> None:
         is_calm = not life.disturbances.active() and life.disturbances.is_operator_working()
         return is_calm and cluster.has_recovered() and not life.capacity.unanswered_pressure()
 
-    if not _reaches(life, has_recovered, RECOVERY_MS_MAX):
+    if not reaches(life, has_recovered, RECOVERY_MS_MAX):
         if pressure := life.capacity.unanswered_pressure():
             raise Violation("autoscaling", f"{pressure}, but the cluster does not grow: {cluster.describe()}")
         raise Violation("recovery", f"{cluster.describe()} {cluster.not_in_force()}")
@@ -114,11 +114,11 @@ def _finish_changes(life: Life) -> None:
         is_current = life.verdicts.verdict() == CURRENT or life.standby is not None
         return is_current and not life.verdicts.faults() and len(life.cluster.layouts) == 1
 
-    if not _reaches(life, has_finished, RECOVERY_MS_MAX):
+    if not reaches(life, has_finished, RECOVERY_MS_MAX):
         raise Violation("verdict", f"{life.verdicts.summary()} after the repair: {life.cluster.describe()}")
 
 
-def _check_writable(life: Life) -> None:
+def check_writable(life: Life) -> None:
     """Check that `Ready` is true to its word, and then stop the clients."""
     since_ms, is_direct = life.world.now_ms, life.layout.topology != "Replicated"
 
@@ -127,17 +127,17 @@ def _check_writable(life: Life) -> None:
         return any(is_direct or one.is_via_service for one in recent)
 
     life.clients.set_workload("busy", ["plain"])
-    while not _reaches(life, lambda: all(map(has_write, life.clients.journals)), WRITE_MS_MAX):
+    while not reaches(life, lambda: all(map(has_write, life.clients.journals)), WRITE_MS_MAX):
         now_ms, throttled_ms = life.world.now_ms, max(life.promises.throttled_ms.values(), default=0)
         if now_ms - throttled_ms >= WRITE_MS_MAX or now_ms - since_ms > THROTTLED_MS_MAX:
             raise Violation("status", f"Ready is true, but a shard has taken no write for {WRITE_MS_MAX} ms")
     life.clients.set_workload("idle", [])
     life.cluster.kubernetes.changes += 1
     life.world.run(SHORT_TTL_MS + SAMPLE_MS)
-    _recover(life)
+    recover(life)
 
 
-def _compare(life: Life) -> dict[Journal, bytes]:
+def compare(life: Life) -> dict[Journal, bytes]:
     """Compare each master with its replicas and with the model. Return the journals."""
     cluster, histories = life.cluster, {}
 
@@ -148,7 +148,7 @@ def _compare(life: Life) -> dict[Journal, bytes]:
         return all(len(one) == 1 for one in digests)
 
     # After a partition, TCP can take as long again to deliver an idle master's last writes.
-    if not _reaches(life, lambda: cluster.is_healthy() and are_equal(), RECOVERY_MS_MAX):
+    if not reaches(life, lambda: cluster.is_healthy() and are_equal(), RECOVERY_MS_MAX):
         raise Violation("data", "a replica keeps differing from its master")
     life.clients.follow_slots()
     if life.layout.reshards:
@@ -185,7 +185,7 @@ def _check_linearizable(life: Life, journal: Journal, history: bytes, uses_porcu
         raise Violation("linearizability", str(error)) from error
 
 
-def _expose_damage(life: Life, histories: dict[Journal, bytes], saves: bool = True) -> None:
+def expose_damage(life: Life, histories: dict[Journal, bytes], saves: bool = True) -> None:
     """Make the cluster depend on its files, or else on its replicas, and compare the data again."""
     layout, cluster = life.layout, life.cluster
     # Without `fsync`, the files of a synchronous shard are no proof.
@@ -197,14 +197,14 @@ def _expose_damage(life: Life, histories: dict[Journal, bytes], saves: bool = Tr
         perform(life, Step("kill"))
     else:
         return
-    _check_unchanged(life, histories, "the last restart")
+    check_unchanged(life, histories, "the last restart")
 
 
-def _check_unchanged(life: Life, histories: dict[Journal, bytes], cause: str) -> None:
+def check_unchanged(life: Life, histories: dict[Journal, bytes], cause: str) -> None:
     cluster, was_lost = life.cluster, life.cluster.holds("DataLost")
     life.world.run(SAMPLE_MS)
-    _recover(life)
-    for journal, history in _compare(life).items():
+    recover(life)
+    for journal, history in compare(life).items():
         if history != histories[journal]:
             raise Violation("hidden damage", f"{cause} has changed the data of shard {journal.shard}")
     if cluster.holds("DataLost") and not was_lost and not life.world.steps_clocks:
@@ -217,13 +217,13 @@ def _match_shards(life: Life, standby: Standby) -> None:
         return
     life.clients.set_workload("idle", [])
     life.run(NOTICE_MS)
-    if not _reaches(life, lambda: not standby.is_linked() or standby.is_complete(), NOTICE_MS):
+    if not reaches(life, lambda: not standby.is_linked() or standby.is_complete(), NOTICE_MS):
         raise Violation("status", "SitesLinked is true without a lag, but the standby lacks data")
     perform(life, Step("scale", {"shards": life.cluster.shards}))
 
 
 def _await_standby(life: Life, standby: Standby) -> None:
-    if not _reaches(life, lambda: standby.is_linked() and standby.is_complete(), RECOVERY_MS_MAX):
+    if not reaches(life, lambda: standby.is_linked() and standby.is_complete(), RECOVERY_MS_MAX):
         raise Violation("standby", f"the standby does not follow: {standby.describe()}")
 
 
@@ -231,9 +231,9 @@ def _promote(life: Life, standby: Standby) -> None:
     """Lose the link, and force a promotion. The new primary must have exactly the data of the old one."""
     perform(life, Step("cut-sites"))
     standby.force_promotion()
-    if not _reaches(life, standby.site.accepts_writes, RECOVERY_MS_MAX):
+    if not reaches(life, standby.site.accepts_writes, RECOVERY_MS_MAX):
         raise Violation("standby", f"the promotion does not finish: {standby.describe()}")
-    if not _reaches(life, standby.is_complete, WRITE_MS_MAX):
+    if not reaches(life, standby.is_complete, WRITE_MS_MAX):
         raise Violation("hidden damage", "the promoted standby differs from the former primary site")
 
 
@@ -247,7 +247,7 @@ def _check_backups(life: Life, backups: Backups, lost: set[Write]) -> None:
         raise Violation("backup", f"backup {backups.missing[missing[0]]} lacks {missing[0]}")
     before = len(backups.completed)
     perform(life, Step("back-up"))
-    if not _reaches(life, lambda: len(backups.completed) > before and backups.is_idle(), RECOVERY_MS_MAX):
+    if not reaches(life, lambda: len(backups.completed) > before and backups.is_idle(), RECOVERY_MS_MAX):
         raise Violation("backup", f"the schedule completes no backup: {_job_messages(backups)}")
     # The newest unmarked backup may be older than the others.
     if len(stored := backups.restorable()) > life.layout.backups + 1:
@@ -260,11 +260,11 @@ def _finish_jobs(life: Life, backups: Backups) -> None:
     def have_ended() -> bool:
         return all(one.phase == "Failed" for one in backups.unfinished_restores().values())
 
-    _reaches(life, have_ended, RECOVERY_MS_MAX)
+    reaches(life, have_ended, RECOVERY_MS_MAX)
     for name, restored in backups.unfinished_restores().items():
         if restored.phase == "Failed":
             backups.restore(name, restored.backup)
-    if not _reaches(life, lambda: not backups.unfinished_restores() and backups.is_idle(), RECOVERY_MS_MAX):
+    if not reaches(life, lambda: not backups.unfinished_restores() and backups.is_idle(), RECOVERY_MS_MAX):
         raise Violation("backup", f"a job does not finish: {_job_messages(backups)}")
 
 

@@ -1,4 +1,4 @@
-"""The table of steps. To add a fault or an operation, write its function here and add a row to `KINDS`.
+"""The table of steps. To add a fault or an operation, write its function and add a row to `KINDS`.
 
 A function changes the cluster at once, or starts a `Disturbance`. No time passes in it, except in the steps
 that wait or that write many keys.
@@ -14,21 +14,20 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
-from itertools import product
-from typing import Any, Final
+from typing import Final
 
 from testbed.simulator.timed import POINTS
 from tests.sim.kubernetes import GRACE_MS, Placed
-from tests.sim.life import changes
+from tests.sim.life import changes, faults
 from tests.sim.life.clients import Connection
 from tests.sim.life.disturbances import NEVER, STANDBY, Disturbance, Effect
+from tests.sim.life.faults import begin, on_pods, pods_in_scope
 from tests.sim.life.layout import AMPLE_MEMORY, AMPLE_SIZE, TINY_MEMORY, TINY_SIZE, Layout
 from tests.sim.life.life import Life
 from tests.sim.life.model import SHAPES
 from tests.sim.life.namespace import STORE
 from tests.sim.life.scattered import KEYS
 from tests.sim.life.script import Step
-from tests.sim.machines import CONTROL_PLANE, TAKEOVER_MS
 from tests.sim.operator_model import META
 
 EVICT_EVERY_MS: Final = 1_000
@@ -41,128 +40,6 @@ WAKE_POLL_MS: Final = 100
 SCRAPE_MS: Final = 11_000
 
 
-# Faults of processes.
-
-
-def kill(life: Life, step: Step, victim: Placed) -> None:
-    """SIGKILL a member, its `shard` or `all` members. With `for`, the containers stay down that long."""
-    pods = _pods(life, step, victim)
-    disturbance = _on_pods(Effect.PROCESS, pods, is_held="for" in step.arguments)
-    _begin(life, step, disturbance, step.number("for"))
-    for placed in pods:
-        life.cluster.kubernetes.kill(placed.pod.name)
-
-
-def force_delete(life: Life, step: Step, victim: Placed) -> None:
-    pods = _pods(life, step, victim)
-    _begin(life, step, _on_pods(Effect.PROCESS, pods), 0)
-    for placed in pods:
-        life.cluster.kubernetes.delete(placed.pod.name, 0)
-
-
-def freeze(life: Life, step: Step, victim: Placed) -> None:
-    _begin(life, step, _on_pods(Effect.PROCESS, [victim], frozen_at=step.word("at", "idle")))
-
-
-def lag(life: Life, step: Step, victim: Placed) -> None:
-    """Halve the rate of the stream to one replica, or with `scope=shard` to every replica."""
-    _begin(life, step, _on_pods(Effect.LAG, _pods(life, step, victim), is_lagging=True))
-
-
-# Faults of machines.
-
-
-def on_machines(
-    life: Life, step: Step, victim: Placed, effect: Effect = Effect.MACHINE, **state: Any
-) -> None:
-    _begin(life, step, Disturbance(effect, _machines(life, step, victim), **state))
-
-
-def lose_packets(life: Life, step: Step, victim: Placed) -> None:
-    on_machines(life, step, victim, loss_percent=step.number("percent", 30))
-
-
-def drift(life: Life, step: Step, victim: Placed) -> None:
-    on_machines(life, step, victim, Effect.MILD, drift_percent=step.number("percent", 5))
-
-
-def isolate(life: Life, step: Step, victim: Placed) -> None:
-    """Cut machines off from all others and from the API server. `only=in` or `out` cuts one direction."""
-    machines = _machines(life, step, victim)
-    _cut(life, step, machines, {*life.cluster.zones, CONTROL_PLANE} - machines)
-
-
-def cut_link(life: Life, step: Step, victim: Placed) -> None:
-    """Cut machines off from one other machine: the `peer`th one that runs a member of the shard, or not."""
-    machines = _machines(life, step, victim)
-    partners = {one.pod.node for one in life.cluster.pods_of(victim.pod.shard or 0)}
-    others = sorted(set(life.cluster.machines()) - machines, key=lambda one: (one not in partners, one))
-    if others:
-        _cut(life, step, machines, {others[step.number("peer") % len(others)]})
-
-
-def blind_operator(life: Life, step: Step, victim: Placed) -> None:
-    """Cut a member's machine off from the machine of the API server and the standby operator only."""
-    _cut(life, step, _machines(life, step, victim), {CONTROL_PLANE})
-
-
-def lose_node(life: Life, step: Step, victim: Placed) -> None:
-    """Remove a machine and its Node for good, and add an empty machine to its zone."""
-    cluster, machine = life.cluster, victim.pod.node
-    cluster.removed.add(machine)
-    cluster.zones[f"machine-{len(cluster.zones)}"] = cluster.zones[machine]
-    _begin(life, step, Disturbance(Effect.MACHINE, {machine}), 0)
-    for placed in cluster.pods_on([machine]):
-        if placed.address in life.world.hosts:
-            cluster.kubernetes.lose_node(placed.pod.name)
-        placed.is_held = True
-    cluster.kubernetes.nodes.pop(machine, None)
-    for claim, node in (cluster.kubernetes.pinned or {}).items():
-        if node == machine:
-            life.world.discard(cluster.kubernetes.volumes[claim][1])
-
-
-# Faults of the operator.
-
-
-def on_operator(life: Life, step: Step, **state: Any) -> None:
-    life.disturbances.begin(step, Disturbance(Effect.CONTROL, **state))
-
-
-def outdate_status(life: Life, step: Step) -> None:
-    on_operator(life, step, outdated_status=dict(life.cluster.kubernetes.status))
-
-
-def replace_leader(life: Life, step: Step) -> None:
-    """Kill the leader. The standby waits for the leader Lease to expire."""
-    life.cluster.operator.stop()
-    life.disturbances.replace_leader()
-    life.disturbances.begin(step, Disturbance(Effect.CONTROL), TAKEOVER_MS)
-
-
-def double_leader(life: Life, step: Step) -> None:
-    """Start a new leader while the old one keeps running. The servers must refuse the old one."""
-    if life.disturbances.is_operator_working():
-        life.cluster.lead()
-        life.disturbances.begin(step, Disturbance(Effect.CONTROL), 0)
-
-
-def pause_leader(life: Life, step: Step) -> None:
-    """Freeze the leader between its next plan and the actions, which it performs beside its successor."""
-    life.cluster.operator.pause_before_next_write(TAKEOVER_MS + step.number("takes"))
-    life.disturbances.replace_leader()
-    life.disturbances.begin(step, Disturbance(Effect.CONTROL), TAKEOVER_MS)
-
-
-def move_leader(life: Life, step: Step, victim: Placed) -> None:
-    """Let an operator on a member's machine lead, as after a rolling update of the operator."""
-    if life.disturbances.is_operator_working():
-        life.cluster.operator.stop()
-        life.cluster.leader_machine = victim.pod.node
-        life.cluster.lead()
-        life.disturbances.enforce()
-
-
 # Planned operations.
 
 
@@ -170,7 +47,7 @@ def switch_over(life: Life, step: Step, victim: Placed) -> None:
     """Ask the shard's master to hand over to a member. With `scope=all`, gather all masters in its domain."""
     cluster = life.cluster
     targets = cluster.pods_on(cluster.domain_of(victim.pod.node)) if step.word("scope") == "all" else [victim]
-    _begin(life, step, Disturbance(Effect.PLANNED), 0)
+    begin(life, step, Disturbance(Effect.PLANNED), 0)
     for target in {one.pod.shard or 0: one for one in targets}.values():
         master = cluster.master_of(target.pod.shard or 0)
         connection = life.clients.connect(master)
@@ -182,8 +59,8 @@ def switch_over(life: Life, step: Step, victim: Placed) -> None:
 
 
 def delete_pod(life: Life, step: Step, victim: Placed) -> None:
-    pods = _pods(life, step, victim)
-    _begin(life, step, _on_pods(Effect.PLANNED if len(pods) == 1 else Effect.PROCESS, pods), 0)
+    pods = pods_in_scope(life, step, victim)
+    begin(life, step, on_pods(Effect.PLANNED if len(pods) == 1 else Effect.PROCESS, pods), 0)
     for placed in pods:
         life.cluster.kubernetes.delete(placed.pod.name, GRACE_MS)
 
@@ -192,7 +69,7 @@ def drain(life: Life, step: Step, victim: Placed) -> None:
     """Cordon a machine, and evict its Pods as their PodDisruptionBudgets allow."""
     cluster, machine = life.cluster, victim.pod.node
     pods = cluster.pods_on([machine])
-    disturbance = _begin(life, step, _on_pods(Effect.PLANNED, pods, is_cordoned=True))
+    disturbance = begin(life, step, on_pods(Effect.PLANNED, pods, is_cordoned=True))
 
     def evict() -> None:
         if disturbance.ended_ms != NEVER:
@@ -238,7 +115,7 @@ def hibernate(life: Life, step: Step) -> None:
     if not life.cluster.wanted.can_hibernate:
         return
     pods = list(life.cluster.kubernetes.pods.values())
-    disturbance = _begin(life, step, _on_pods(Effect.HIBERNATION, pods))
+    disturbance = begin(life, step, on_pods(Effect.HIBERNATION, pods))
     life.cluster.edit(hibernate=True)
 
     def wake() -> None:
@@ -295,7 +172,7 @@ def slow_write(life: Life, step: Step, victim: Placed) -> None:
     journal, form = life.clients.journals[victim.pod.shard or 0], step.word("form", "script")
     write, takes_ms = journal.new_write(SHAPES[0]), step.number("takes")
     # The replicas need the same time again.
-    _begin(life, step, _on_pods(Effect.LOAD, life.cluster.pods_of(journal.shard)), 2 * takes_ms)
+    begin(life, step, on_pods(Effect.LOAD, life.cluster.pods_of(journal.shard)), 2 * takes_ms)
 
     def finish(connection: Connection, _: bool) -> None:
         if connection.end.is_closed and write.attempts < ATTEMPTS_MAX and life.clients.mode != "idle":
@@ -307,7 +184,7 @@ def slow_write(life: Life, step: Step, victim: Placed) -> None:
             write.is_refused = not write.attempts
             return
         if write.attempts:
-            _begin(life, step, _on_pods(Effect.LOAD, life.cluster.pods_of(journal.shard)), 2 * takes_ms)
+            begin(life, step, on_pods(Effect.LOAD, life.cluster.pods_of(journal.shard)), 2 * takes_ms)
         connection.needs_library = True
         life.clients.submit(connection, journal, write, form, partial(finish, connection), takes_ms)
 
@@ -351,39 +228,6 @@ def observe(life: Life, step: Step) -> None:
     if step.word("blockers"):
         reasons = sorted({one["reason"] for one in life.cluster.blockers()})
         life.output.append(f"blockers: {', '.join(reasons) or 'none'}")
-
-
-def _pods(life: Life, step: Step, victim: Placed) -> list[Placed]:
-    pods = [one for one in life.cluster.kubernetes.pods.values() if one.pod.node]
-    by_scope = {"all": pods, "shard": [one for one in pods if one.pod.shard == victim.pod.shard]}
-    return by_scope.get(step.word("scope"), [victim])
-
-
-def _machines(life: Life, step: Step, victim: Placed) -> set[str]:
-    return life.cluster.domain_of(victim.pod.node) if step.word("scope") == "zone" else {victim.pod.node}
-
-
-def _on_pods(effect: Effect, pods: list[Placed], **state: Any) -> Disturbance:
-    return Disturbance(effect, {one.pod.node for one in pods}, {one.address for one in pods}, **state)
-
-
-def _cut(life: Life, step: Step, machines: set[str], others: set[str]) -> None:
-    cuts = set(product(machines, others)) if step.word("only") != "in" else set()
-    cuts |= set(product(others, machines)) if step.word("only") != "out" else set()
-    _begin(life, step, Disturbance(Effect.MACHINE, machines, cuts=cuts))
-
-
-def _begin(life: Life, step: Step, disturbance: Disturbance, duration_ms: int | None = None) -> Disturbance:
-    cluster = life.cluster
-    is_replicated = life.layout.topology == "Replicated"
-    voters = (
-        cluster.addresses() if is_replicated else [cluster.master_of(one) for one in range(cluster.shards)]
-    )
-    outside = {one.address for one in cluster.pods_on(set(cluster.zones) - disturbance.machines)}
-    is_total = step.name not in ("cut-link", "blind-operator", "lose-packets")
-    disturbance.has_majority_outside = is_total and 2 * len(outside.intersection(voters)) > len(voters)
-    disturbance.hits_master = any(map(cluster.is_serving_master, disturbance.victims))
-    return life.disturbances.begin(step, disturbance, duration_ms)
 
 
 def _may_evict(life: Life, placed: Placed) -> bool:
@@ -468,39 +312,41 @@ RECREATIONS: Final[Choices] = {"persistence": (None, "rdb", "aof", "aof"), "casc
 DURABILITIES: Final = ("asynchronous", "asynchronous", "synchronous", "synchronous", "degrade", "fsync")
 
 KINDS: Final[dict[str, Kind]] = {
-    "kill": Kind(kill, {**PODS, "for": (None, None, 1_500, 4_000, 9_000)}, 7),
-    "force-delete": Kind(force_delete, PODS),
-    "freeze": Kind(freeze, {**ON, "at": ("idle", *POINTS), "for": (1_000, 2_500, 5_000, 9_000, None)}, 5),
-    "power-off": Kind(partial(on_machines, is_off=True), MACHINES, 7),
-    "lose-node": Kind(lose_node, ON),
-    "isolate": Kind(isolate, {**MACHINES, **DIRECTION}, 7),
-    "cut-link": Kind(cut_link, {**MACHINES, **DIRECTION, "peer": (None, None, 1, 2)}, 2),
-    "blind-operator": Kind(blind_operator, MACHINES),
-    "lose-packets": Kind(lose_packets, {**ON, "percent": (10, 30, 30), **LASTING}, reaction_ms=22_000),
-    "stop-proxy": Kind(partial(on_machines, has_no_proxy=True), {**ON, **LASTING}, 2),
+    "kill": Kind(faults.kill, {**PODS, "for": (None, None, 1_500, 4_000, 9_000)}, 7),
+    "force-delete": Kind(faults.force_delete, PODS),
+    "freeze": Kind(
+        faults.freeze, {**ON, "at": ("idle", *POINTS), "for": (1_000, 2_500, 5_000, 9_000, None)}, 5
+    ),
+    "power-off": Kind(partial(faults.on_machines, is_off=True), MACHINES, 7),
+    "lose-node": Kind(faults.lose_node, ON),
+    "isolate": Kind(faults.isolate, {**MACHINES, **DIRECTION}, 7),
+    "cut-link": Kind(faults.cut_link, {**MACHINES, **DIRECTION, "peer": (None, None, 1, 2)}, 2),
+    "blind-operator": Kind(faults.blind_operator, MACHINES),
+    "lose-packets": Kind(faults.lose_packets, {**ON, "percent": (10, 30, 30), **LASTING}, reaction_ms=22_000),
+    "stop-proxy": Kind(partial(faults.on_machines, has_no_proxy=True), {**ON, **LASTING}, 2),
     "lag": Kind(
-        lag,
+        faults.lag,
         {"on": ("replica",), "scope": (None, "shard", "shard"), "for": (None, None, 20_000)},
         2,
         reaction_ms=30_000,
         applies=lambda layout: layout.replicas > 0,
     ),
     "slow-disk": Kind(
-        partial(on_machines, effect=Effect.MILD, disk="slow"),
+        partial(faults.on_machines, effect=Effect.MILD, disk="slow"),
         {**ON, "for": (None, 25_000)},
         5,
         reaction_ms=22_000,
         applies=lambda layout: layout.persistence == "aof",
     ),
-    "stall-disk": Kind(partial(on_machines, disk="stalled"), MACHINES, 2),
-    "drift": Kind(drift, {**ON, "percent": (-5, 5)}),
-    "stop-operator": Kind(partial(on_operator, has_no_leader=True), LASTING, 2),
-    "stop-api": Kind(partial(on_operator, api="down"), LASTING),
-    "refuse-api-writes": Kind(partial(on_operator, api="read-only"), LASTING),
-    "outdate-status": Kind(outdate_status, LASTING),
-    "replace-leader": Kind(replace_leader),
-    "pause-leader": Kind(pause_leader, {"takes": (500, 3_000, 6_000)}),
-    "move-leader": Kind(move_leader, ON, is_fault=False),
+    "stall-disk": Kind(partial(faults.on_machines, disk="stalled"), MACHINES, 2),
+    "drift": Kind(faults.drift, {**ON, "percent": (-5, 5)}),
+    "stop-operator": Kind(partial(faults.on_operator, has_no_leader=True), LASTING, 2),
+    "stop-api": Kind(partial(faults.on_operator, api="down"), LASTING),
+    "refuse-api-writes": Kind(partial(faults.on_operator, api="read-only"), LASTING),
+    "outdate-status": Kind(faults.outdate_status, LASTING),
+    "replace-leader": Kind(faults.replace_leader),
+    "pause-leader": Kind(faults.pause_leader, {"takes": (500, 3_000, 6_000)}),
+    "move-leader": Kind(faults.move_leader, ON, is_fault=False),
     "switch-over": Kind(switch_over, {"on": ("replica", "same"), "scope": (None, "all")}, 2, is_fault=False),
     "delete-pod": Kind(delete_pod, PODS, 2, is_fault=False),
     "drain": Kind(drain, {**ON, "for": (5_000, 20_000)}, is_fault=False),
@@ -514,7 +360,7 @@ KINDS: Final[dict[str, Kind]] = {
     "slow-command": Kind(
         slow_write, {"on": ("master",), "form": ("plain",), "takes": (800,)}, is_fault=False
     ),
-    "double-leader": Kind(double_leader),
+    "double-leader": Kind(faults.double_leader),
     "repair": Kind(repair, weight=2, is_fault=False),
     # Only the seeds that reshard draw the kinds from here to `workload`.
     "scale": Kind(scale, {"shards": (1, 2, 2, 3, 3, 4)}, 0, is_fault=False),
