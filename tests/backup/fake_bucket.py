@@ -78,7 +78,7 @@ def fake_bucket(tls: ssl.SSLContext | None = None) -> Iterator[FakeBucket]:
                 self.end_headers()
                 self.wfile.write(data)
 
-        do_GET = do_PUT = do_POST = do_DELETE = answer
+        do_GET = do_PUT = do_POST = do_DELETE = do_CONNECT = answer
 
         def log_message(self, format: str, *args: object) -> None:
             pass

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import ssl
 from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
@@ -13,10 +14,13 @@ import pytest
 
 from redoubt.backup.stores.buckets import StoreOptions
 from redoubt.backup.stores.credentials import ROLE, read_credentials, usable_credentials
+from redoubt.backup.stores.errors import TokenError
 from redoubt.backup.stores.store import Store
+from redoubt.backup.stores.workload_identity import TokenSource
 from redoubt.toolkit.transfer.errors import Reason, TransferError
 from testbed.process_cluster import outcome
 from tests.backup.fake_bucket import LOST, Answer, FakeBucket, fake_bucket
+from tests.redoubt.authority import Authority
 
 every_cloud = pytest.mark.parametrize("scheme", ["s3", "gs", "az"])
 
@@ -138,6 +142,52 @@ def test_the_opt_in_selects_irsa_and_ignores_static_keys(cloud: Cloud) -> None:
     role = dict(zip(ROLE, ("arn:role", str(cloud.token_file)), strict=True))
     variables = {"AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "key", **role}
     assert usable_credentials("store", "s3", variables, uses_workload_identity=True) == role
+
+
+@pytest.fixture
+def proxy(monkeypatch: pytest.MonkeyPatch) -> Iterator[FakeBucket]:
+    """The proxy of the environment, which refuses every request."""
+    with fake_bucket() as proxy:
+        proxy.intercept = lambda _: (403, b"")
+        for name in ("http_proxy", "https_proxy"):
+            monkeypatch.setenv(name, proxy.endpoint)
+        yield proxy
+
+
+@pytest.mark.parametrize(
+    ("exempt", "is_direct"),
+    [(".svc, 127.0.0.0/8", True), ("127.0.0.1", True), ("10.96.0.0/12", False), ("", False)],
+)
+def test_an_https_endpoint_is_reached_through_the_proxy_unless_no_proxy_covers_it(
+    cloud: Cloud,
+    proxy: FakeBucket,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    exempt: str,
+    is_direct: bool,
+) -> None:
+    authority, tls = Authority(tmp_path), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    authority.sign("tokens", extensions="subjectAltName=IP:127.0.0.1\nauthorityKeyIdentifier=keyid")
+    tls.load_cert_chain(authority.path("tokens.crt"), authority.path("tokens.key"))
+    monkeypatch.setenv("SSL_CERT_FILE", authority.path("ca.crt"))
+    monkeypatch.setenv("no_proxy", exempt)
+    with fake_bucket(tls) as tokens:
+        tokens.intercept = lambda _: grant("direct")
+        address = tokens.endpoint.replace("https://localhost", "127.0.0.1")
+        source = TokenSource(cloud.variables | {"AZURE_AUTHORITY_HOST": f"https://{address}"}, timeout_s=30)
+        if is_direct:
+            assert (source.azure()["token"], proxy.requests) == ("direct", [])
+        else:
+            with pytest.raises(TokenError, match="403"):
+                source.azure()
+            assert [(one.method, one.path) for one in proxy.requests] == [("CONNECT", address)]
+
+
+def test_a_plain_http_endpoint_is_never_reached_through_the_proxy(
+    cloud: Cloud, proxy: FakeBucket, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("no_proxy", "")
+    assert (TokenSource(cloud.variables, timeout_s=30).gke()["token"], proxy.requests) == ("first", [])
 
 
 def test_files_replace_the_environment(tmp_path: Path) -> None:

@@ -22,6 +22,7 @@ from urllib.request import HTTPHandler, HTTPSHandler, OpenerDirector, ProxyHandl
 
 from redoubt.backup.stores.credentials import AZURE_IDENTITY, METADATA_HOST, POD_IDENTITY
 from redoubt.backup.stores.errors import TokenError
+from redoubt.toolkit.proxies import proxy_for
 from redoubt.toolkit.transfer.secret_files import read_secret
 
 if TYPE_CHECKING:
@@ -77,12 +78,8 @@ class TokenSource:
     @contextmanager
     def _reply(self, request: Request) -> Iterator[Any]:
         """Yield the JSON reply. Raises TokenError, also if the block finds the reply malformed."""
-        opener = OpenerDirector()
-        # A plain HTTP endpoint is local to the node, so its tokens must not pass through a proxy.
-        for handler in (ProxyHandler(), HTTPSHandler()) if request.type == "https" else (HTTPHandler(),):
-            opener.add_handler(handler)
         try:
-            with opener.open(request, timeout=self._timeout_s) as response:
+            with _opener(request).open(request, timeout=self._timeout_s) as response:
                 status, body = response.status, response.read(REPLY_BYTES_MAX).decode(errors="replace")
             if status != 200:
                 raise TokenError(f"status code: {status}: {body}")
@@ -91,6 +88,18 @@ class TokenSource:
             raise TokenError(f"error sending request - {getattr(error, 'reason', error)}") from None
         except (KeyError, TypeError, ValueError, OverflowError):
             raise TokenError("invalid data - the token file or the reply is malformed") from None
+
+
+def _opener(request: Request) -> OpenerDirector:
+    opener = OpenerDirector()
+    if request.type != "https":
+        # A plain HTTP endpoint is local to the node, so its tokens must not pass through a proxy.
+        opener.add_handler(HTTPHandler())
+        return opener
+    opener.add_handler(HTTPSHandler())
+    if proxy := proxy_for(request.full_url):
+        opener.add_handler(ProxyHandler({"https": proxy}))
+    return opener
 
 
 def _header_value(value: str) -> str:
