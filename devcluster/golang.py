@@ -33,7 +33,7 @@ QUICK: Final = ["-gcflags", "all=-N -l -dwarf=false", "-ldflags", "-s -w"]
 def build_program(package: str) -> Path:
     """Build a published package, `path@version`, unless the cache has it, and return the program."""
     path, _, version = package.partition("@")
-    name = path.rpartition("/")[2]
+    name = re.sub(r"/v\d+$", "", path).rpartition("/")[2]  # Go ignores a module's major version too.
     return build(f"{name}-{version}", [*QUICK, package], Path("/")) / name
 
 

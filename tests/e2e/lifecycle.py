@@ -2,14 +2,51 @@
 
 from __future__ import annotations
 
+import json
 import time
 from collections.abc import Callable
 from pathlib import Path
 
 from devcluster.deployment import TIMEOUT_S, Deployment
+from redoubt_operator.model import names
 from testbed.archive_store import ArchiveStore
-from tests.e2e.application import read_all
+from tests.e2e.application import Application, read_all
+from tests.e2e.conftest import RESOURCES, create, pod_uids
 from tests.e2e.test_archive import plugin
+
+
+def fail_over_update_and_restore(deployment: Deployment, archive_store: ArchiveStore) -> None:
+    """Create a pair, kill its master, update its Pods, and restore a backup with every acknowledged write."""
+    platform = deployment.platform
+    spec = {
+        "topology": "Replicated",
+        "network": {"stableAddresses": True},
+        "archive": {"store": archive_store.spec},
+    }
+    create(deployment, **spec)
+    with Application(deployment) as application:
+        application.wait_for_writes()
+        deployment.kill_master(0, TIMEOUT_S)
+        application.wait_for_writes()
+        deployment.wait_settled()
+
+        before = pod_uids(deployment)
+        deployment.apply(**spec, resources=RESOURCES, podTemplate={"annotations": {"updated": "1"}})
+        wait(deployment, lambda: before.isdisjoint(pod_uids(deployment)), "the Pods are replaced")
+        wait_until_idle(deployment)
+        application.wait_for_writes()
+    wait(deployment, lambda: deployment.condition("Archived") == "True", "the archive is current")
+
+    backup = {"clusterName": deployment.name, "store": archive_store.spec}
+    manifest = {"apiVersion": names.API_VERSION, "kind": names.BACKUP_KIND, "metadata": {"name": "denied"}}
+    platform.kubectl("create", "-f", "-", input=json.dumps({**manifest, "spec": backup}))
+    goal = ("--for=jsonpath={.status.phase}=Complete", f"--timeout={TIMEOUT_S}s")
+    platform.kubectl("wait", f"{names.BACKUP_KIND}/denied", *goal, timeout_s=2 * TIMEOUT_S)
+    restored = Deployment(platform, "restored")
+    plugin(platform, "restore", deployment.name, restored.name)
+    assert differing_keys(restored, application.data()) == []
+    restored.delete()
+    platform.kubectl("delete", names.BACKUP_KIND, "denied")
 
 
 def restore_archive(source: Deployment, target: Deployment, store: ArchiveStore) -> None:

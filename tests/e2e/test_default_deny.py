@@ -9,16 +9,13 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from devcluster.deployment import MANIFESTS, OPERATOR_NAMESPACE, TIMEOUT_S, Deployment, Platform
+from devcluster.deployment import MANIFESTS, OPERATOR_NAMESPACE, Deployment, Platform
 from devcluster.nodes.cluster import NodeCluster
 from devcluster.nodes.layout import NODE_RANGE
 from devcluster.nodes.network_policies import enforced_policies
 from redoubt_operator.model import names
 from testbed.archive_store import ArchiveStore
-from tests.e2e.application import Application
-from tests.e2e.conftest import RESOURCES, create, pod_uids
-from tests.e2e.lifecycle import differing_keys, wait, wait_until_idle
-from tests.e2e.test_archive import plugin
+from tests.e2e.lifecycle import fail_over_update_and_restore, wait
 
 pytestmark = [pytest.mark.cluster, pytest.mark.proof]
 
@@ -64,37 +61,10 @@ def default_deny(platform: Platform, endpoint: str) -> Iterator[None]:
 def test_a_cluster_is_created_fails_over_is_updated_backed_up_and_restored(
     deployment: Deployment, archive_store: ArchiveStore
 ) -> None:
-    platform = deployment.platform
-    spec = {
-        "topology": "Replicated",
-        "network": {"stableAddresses": True},
-        "archive": {"store": archive_store.spec},
-    }
-    create(deployment, **spec)
-    with Application(deployment) as application:
-        application.wait_for_writes()
-        deployment.kill_master(0, TIMEOUT_S)
-        application.wait_for_writes()
-        deployment.wait_settled()
-
-        before = pod_uids(deployment)
-        deployment.apply(**spec, resources=RESOURCES, podTemplate={"annotations": {"updated": "1"}})
-        wait(deployment, lambda: before.isdisjoint(pod_uids(deployment)), "the Pods are replaced")
-        wait_until_idle(deployment)
-        application.wait_for_writes()
-    wait(deployment, lambda: deployment.condition("Archived") == "True", "the archive is current")
-
-    backup = {"clusterName": deployment.name, "store": archive_store.spec}
-    manifest = {"apiVersion": names.API_VERSION, "kind": names.BACKUP_KIND, "metadata": {"name": "denied"}}
-    platform.kubectl("create", "-f", "-", input=json.dumps({**manifest, "spec": backup}))
-    goal = ("--for=jsonpath={.status.phase}=Complete", f"--timeout={TIMEOUT_S}s")
-    platform.kubectl("wait", f"{names.BACKUP_KIND}/denied", *goal, timeout_s=2 * TIMEOUT_S)
-    restored = Deployment(platform, "restored")
-    plugin(platform, "restore", deployment.name, restored.name)
-    assert differing_keys(restored, application.data()) == []
-    restored.delete()
-    platform.kubectl("delete", names.BACKUP_KIND, "denied")
+    fail_over_update_and_restore(deployment, archive_store)
 
     # The policies are really enforced: without this rule, the operator cannot read the archive's progress.
-    platform.kubectl("patch", "networkpolicy/redoubt-jobs", "--type=merge", "-p", '{"spec": {"ingress": []}}')
+    deployment.platform.kubectl(
+        "patch", "networkpolicy/redoubt-jobs", "--type=merge", "-p", '{"spec": {"ingress": []}}'
+    )
     wait(deployment, lambda: deployment.condition("Archived") != "True", "the operator loses the archive Pod")
