@@ -216,14 +216,14 @@ class Governor(Budget):
             self._report_long_work()
             if time_slice.is_over() and not self.unit.has_written:
                 return
-
-    def _report_long_work(self) -> None:
-        now_us = self.clock_us()
-        self.state.dispatcher.long_work.report(self.state.process, now_us, now_us)
         # The command's own memory is temporary, so this pass does not show what fits.
         self._settled_overhead = self.measure() - data_bytes(self.state)
         self.reclaim = None
         self._enter(DECIDING if self.holds_writes else IDLE)
+
+    def _report_long_work(self) -> None:
+        now_us = self.clock_us()
+        self.state.dispatcher.long_work.report(self.state.process, now_us, now_us)
 
     def hold_refused_write(self) -> bool:
         if self.measure() <= self._holding_level():
