@@ -163,7 +163,7 @@ def plan(
     working = last_working_spec(user_spec, effective, view, origin.text)
     view = with_member_move(effective, view, now_s)
     view = with_surge_capacity(effective, view, now_s)
-    view = without_passing_refusals(effective, view, now_s)
+    view = without_passing_refusals(view, now_s)
     view = with_fallback(user_spec, effective, view, working, now_s)
     view = with_surge(effective, view, now_s)
     draft.guard = partial(guard, effective, view, now_s)

@@ -14,7 +14,6 @@ from redoubt_operator.model.observation import ApiRefusal, Observation, Pod
 from redoubt_operator.model.timestamps import rfc3339, seconds
 from redoubt_operator.plan.core.view import ClusterView
 from redoubt_operator.plan.rollout.surge_capacity import QUOTA_EXCEEDED, QUOTA_WAIT_S
-from redoubt_operator.resource.spec import ClusterSpec
 
 REMOVAL_FIELD: Final = "lastPodRemovedAt"
 
@@ -25,9 +24,9 @@ def without_earlier_refusals(seen: Observation) -> Observation:
     return replace(seen, api_refusals=()) if is_edited and seen.api_refusals else seen
 
 
-def without_passing_refusals(spec: ClusterSpec, view: ClusterView, now_s: float) -> ClusterView:
+def without_passing_refusals(view: ClusterView, now_s: float) -> ClusterView:
     """Return the view without the quota errors that should end by themselves."""
-    lasting = tuple(one for one in view.seen.api_refusals if not _is_passing(spec, view, one, now_s))
+    lasting = tuple(one for one in view.seen.api_refusals if not _is_passing(view, one, now_s))
     if len(lasting) == len(view.seen.api_refusals):
         return view
     return replace(view, seen=replace(view.seen, api_refusals=lasting))
@@ -44,12 +43,12 @@ def last_pod_removal(view: ClusterView, now_s: float) -> str:
     return str(status.get(REMOVAL_FIELD, ""))
 
 
-def _is_passing(spec: ClusterSpec, view: ClusterView, refusal: ApiRefusal, now_s: float) -> bool:
+def _is_passing(view: ClusterView, refusal: ApiRefusal, now_s: float) -> bool:
     shard = next((one for one in view.shards if one.index == refusal.shard), None)
     if shard is None or not refusal.subject.startswith("Pod ") or QUOTA_EXCEEDED not in refusal.text:
         return False
-    if shard.master is None or len(shard.staying) >= spec.members_per_shard:
-        return False
+    if shard.master is None:
+        return False  # The last working template may fit, and would end the outage at once.
     removed_s = seconds(last_pod_removal(view, now_s))
     is_recent = removed_s is not None and now_s - removed_s < QUOTA_WAIT_S
     return is_recent or any(_ends_soon(one.pod, now_s) for one in view.servers)
