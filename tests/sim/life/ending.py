@@ -19,7 +19,7 @@ from tests.sim import linearizability, porcupine
 from tests.sim.life.audit import NOTICE_MS
 from tests.sim.life.backups import Backups
 from tests.sim.life.changes import correct_mistakes
-from tests.sim.life.hints import follow_hints
+from tests.sim.life.hints import follow_hints, follow_standby_hint
 from tests.sim.life.life import SAMPLE_MS, Life
 from tests.sim.life.model import SHORT_TTL_MS, Journal, Write
 from tests.sim.life.scattered import PREFIX
@@ -223,7 +223,11 @@ def _match_shards(life: Life, standby: Standby) -> None:
 
 
 def _await_standby(life: Life, standby: Standby) -> None:
-    if not reaches(life, lambda: standby.is_linked() and standby.is_complete(), RECOVERY_MS_MAX):
+    def is_following() -> bool:
+        follow_standby_hint(life, standby)
+        return standby.is_linked() and standby.is_complete()
+
+    if not reaches(life, is_following, RECOVERY_MS_MAX):
         raise Violation("standby", f"the standby does not follow: {standby.describe()}")
 
 

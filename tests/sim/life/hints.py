@@ -3,6 +3,7 @@
 - A synchronous shard without a proof needs the annotation that accepts a loss.
 - A shard whose only copies were on the local volumes of lost nodes needs those volumes retired.
 - A scale-in without headroom is withdrawn, but only after the autoscaler has answered all memory pressure.
+- A standby with the only copy of a write that the primary site has lost needs a resync.
 
 The audit judges the result, so a hint that destroys a last copy fails the run.
 """
@@ -13,8 +14,10 @@ import re
 from dataclasses import replace
 from typing import Final
 
-from redoubt_operator.model.names import ANNOTATION_ACCEPT_DATA_LOSS
+from redoubt_operator.model.names import ANNOTATION_ACCEPT_DATA_LOSS, ANNOTATION_RESYNC
 from tests.sim.life.life import Life
+from tests.sim.life.model import tokens_of
+from tests.sim.life.standby import Standby
 
 RETIRE: Final = re.compile(r"kubectl label pvc (\S+) redoubt.dev/retired=true")
 # A person reads the status again after this time.
@@ -40,3 +43,19 @@ def follow_hints(life: Life) -> None:
         life.output.append(f"a person follows the hint of {blocker['reason']}")
         life.world.run(READ_AGAIN_MS)
         return
+
+
+def follow_standby_hint(life: Life, standby: Standby) -> None:
+    if "SiteDifferentData" in standby.site.blockers() and _has_only_copy(life, standby):
+        standby.site.annotate(ANNOTATION_RESYNC, str(life.world.now_ms))
+        life.output.append("a person follows the hint of SiteDifferentData")
+        life.world.run(READ_AGAIN_MS)
+
+
+def _has_only_copy(life: Life, standby: Standby) -> bool:
+    for journal in life.clients.journals:
+        at_primary = set(tokens_of(life.audit.history_of(life.cluster.master_of(journal.shard), journal)))
+        histories = (life.audit.history_of(address, journal) for address in standby.site.states())
+        if any(set(tokens_of(history)) - at_primary for history in histories):
+            return True
+    return False
