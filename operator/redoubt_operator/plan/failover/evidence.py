@@ -4,7 +4,7 @@ next_master.py decides with these facts. fenced.py has the proof that an unreach
 """
 
 from redoubt_operator.model.observation import CONNECTION_REFUSED, Phase, Role, Unknown
-from redoubt_operator.model.tie_breaker import read_record
+from redoubt_operator.model.tie_breaker import State, read_record
 from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Shard
 from redoubt_operator.plan.failover.quorum import VOTERS_MIN, voter_list
 
@@ -33,7 +33,13 @@ def proof_of_master_death(view: ClusterView, shard: Shard) -> str:
 
 
 def _has_exited(view: ClusterView, server: Server) -> bool:
-    """Return whether the last master's process has certainly exited, before Kubernetes reports the exit."""
+    """Return whether the last master's process has exited, before Kubernetes reports the exit.
+
+    A dead mesh proxy refuses connections too. Only a lease then stops the master when the proxy returns.
+    """
+    entry = read_record(view.seen.status).find(server.node_id)
+    if entry is None or entry.state in (State.JOINING, State.EXCLUDED):
+        return False
     is_refusing = isinstance(server.answer, Unknown) and server.answer.reason == CONNECTION_REFUSED
     has_served = any(
         one.shard == server.shard and one.ended_at_s is None and one.from_pod == server.pod.name

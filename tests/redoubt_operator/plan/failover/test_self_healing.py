@@ -152,6 +152,11 @@ def test_a_refused_connection_alone_causes_no_promotion(seen):
     assert kinds(wanted, AssignMaster, ForceFailover) == []
 
 
+def test_a_master_without_a_lease_is_not_succeeded_for_refusing_connections():
+    wanted = refused(running({"shards": 1, "failover": {"tieBreaker": False}}, elects=False))
+    assert kinds(wanted, AssignMaster, ForceFailover) == []
+
+
 def test_with_three_shards_a_refusal_is_left_to_the_majority():
     assert kinds(refused(running(elects=False)), AssignMaster, ForceFailover) == []
 
