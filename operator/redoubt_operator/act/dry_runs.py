@@ -1,4 +1,4 @@
-"""Ask the API server how it would admit a new member, for plan/rollout/small_members.py.
+"""Ask the API server how it would admit a new member, for member_proof.py and small_members.py.
 
 The state is in memory only. A new leader asks again after its first plan.
 """
@@ -12,7 +12,8 @@ from typing import Final
 from redoubt_operator.kube.client import Kube
 from redoubt_operator.kube.errors import ApiError
 from redoubt_operator.kube.resources import PODS
-from redoubt_operator.model.observation import Admission, Manifest
+from redoubt_operator.model.names import ANNOTATION_REVISION
+from redoubt_operator.model.observation import NO_ADMISSION, Admission, Manifest, Unknown
 from redoubt_operator.observe import projection
 
 log = logging.getLogger(__name__)
@@ -25,16 +26,16 @@ class DryRuns:
     """The latest answer for one cluster."""
 
     def __init__(self) -> None:
-        self.admission: Admission | None = None
+        self.admission: Admission | Unknown | None = None
         self._asked_at_s = -math.inf
 
     async def refresh(self, kube: Kube, pod: Manifest | None, now_s: float) -> None:
         """Submit the Pod of `Plan.dry_run`, or forget the answer if the plan has no such Pod.
 
-        An error keeps the previous answer, because the replacement itself may have filled a quota.
+        An error keeps an answer for the same revision, because the replacement may have filled a quota.
         """
         if pod is None:
-            self.admission = None
+            self.admission, self._asked_at_s = None, -math.inf
             return
         if now_s - self._asked_at_s < INTERVAL_S:
             return
@@ -46,6 +47,9 @@ class DryRuns:
             answer = await kube.request("POST", PODS, metadata["namespace"], query=query, body=body)
         except ApiError as error:
             log.debug("The dry run of a new member failed: %s", error)
+            before, revision = self.admission, metadata["annotations"][ANNOTATION_REVISION]
+            if not isinstance(before, Admission) or before.revision != revision:
+                self.admission = NO_ADMISSION
             return
         admitted = projection.pod(answer)
         self.admission = Admission(admitted.revision, admitted.memory_limit_bytes)

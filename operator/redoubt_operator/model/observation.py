@@ -424,6 +424,9 @@ class Admission:
     memory_limit_bytes: int | None
 
 
+NO_ADMISSION: Final = Unknown("the API server has admitted no dry run", 0.0)
+
+
 @dataclass(frozen=True, slots=True)
 class JobPod:
     """A Pod that runs a backup, a restore or an archive."""
@@ -500,8 +503,8 @@ class Observation:
     outages: tuple[Outage, ...] = ()
     refusals: tuple[ConfigRefusal, ...] = ()
     api_refusals: tuple[ApiRefusal, ...] = ()
-    admission: Admission | None = None
-    """The result of the last plan's `dry_run`."""
+    admission: Admission | Unknown | None = NO_ADMISSION
+    """The result of the last plan's `dry_run`, or None if that plan had none."""
 
     def member(self, pod: Pod) -> Member | None:
         return next((member for member in self.members if member.pod_uid == pod.uid), None)

@@ -3,7 +3,7 @@
 from redoubt_operator.act.dry_runs import INTERVAL_S, DryRuns
 from redoubt_operator.kube.errors import ApiError
 from redoubt_operator.model.names import ANNOTATION_REVISION, CONTAINER
-from redoubt_operator.model.observation import Admission
+from redoubt_operator.model.observation import NO_ADMISSION, Admission
 from tests.redoubt_operator.event_loops import run
 
 POD = {"metadata": {"name": "demo-0-1", "namespace": "shop", "annotations": {ANNOTATION_REVISION: "abc"}}}
@@ -29,3 +29,12 @@ def test_the_answer_lasts_until_the_next_answer_or_a_plan_without_a_dry_run():
         run(dry_runs.refresh(api, pod, now_s))
         answers.append(dry_runs.admission)
     assert answers == [*[Admission("abc", 1024)] * 3, Admission("abc", 2048), None]
+
+
+def test_a_refusal_ends_the_wait_for_a_first_answer_about_a_revision():
+    api, dry_runs, answers = Api(None, "1Ki", None), DryRuns(), []
+    later = {"metadata": POD["metadata"] | {"annotations": {ANNOTATION_REVISION: "def"}}}
+    for pod, now_s in ((POD, 0), (None, 0), (POD, 0), (later, INTERVAL_S)):
+        run(dry_runs.refresh(api, pod, now_s))
+        answers.append(dry_runs.admission)
+    assert answers == [NO_ADMISSION, None, Admission("abc", 1024), NO_ADMISSION]

@@ -55,7 +55,7 @@ class Leader(OperatorModel):
         super().__init__(world, kubernetes, spec, lease)
         self.origin = UNRECORDED  # Recorded only if the spec may change.
         self._api_refusals: list[ApiRefusal] = []
-        self._admission: Admission | None = None
+        self._admission: Admission | Unknown | None = None
         self.outdated_status: Mapping[str, Any] | None = None
         self._outages = Outages()
         self._has_acted = False
@@ -75,7 +75,7 @@ class Leader(OperatorModel):
 
     def _plan(self, seen: Observation) -> do.Plan:
         wanted = plan(self.spec, seen, self.world.now_ms / 1000, self.origin)
-        self._admission = wanted.dry_run and (self.kubernetes.dry_run(wanted.dry_run) or self._admission)
+        self._admission = wanted.dry_run and self.kubernetes.dry_run(wanted.dry_run, self._admission)
         return wanted
 
     def _member(self, pod: Pod, questions: list[Question], now_s: float) -> Member:

@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from redoubt_operator.model import actions as do
 from redoubt_operator.model import names
-from redoubt_operator.model.observation import Admission, ApiRefusal
+from redoubt_operator.model.observation import NO_ADMISSION, Admission, ApiRefusal, Unknown
 from testbed.simulator.world import World
 from tests.redoubt_operator.created import pod_of
 from tests.sim.kubernetes import Kubernetes, Placed
@@ -54,10 +54,12 @@ class Policed(Kubernetes):
             self.on_operator_deletion(placed)
         super().act(action)
 
-    def dry_run(self, manifest: Mapping[str, Any]) -> Admission | None:
-        """Return a Pod as it would be admitted, or None if the quota refuses the Pod."""
+    def dry_run(self, manifest: Mapping[str, Any], before: object) -> Admission | Unknown:
+        """Return a Pod as it would be admitted. If the quota refuses the Pod, an earlier answer stays."""
         pod = pod_of(self._with_defaults(manifest), 0, 0.0)
-        return None if self._is_full() else Admission(pod.revision, pod.memory_limit_bytes)
+        if not self._is_full():
+            return Admission(pod.revision, pod.memory_limit_bytes)
+        return before if isinstance(before, Admission) and before.revision == pod.revision else NO_ADMISSION
 
     def _create_pod(self, manifest: Mapping[str, Any]) -> None:
         name, shard = manifest["metadata"]["name"], int(manifest["metadata"]["labels"][names.LABEL_SHARD])

@@ -34,6 +34,7 @@ from redoubt_operator.resource.spec import ClusterSpec
 # free space, one save is enough. Less can suffice, because snapshots are compressed.
 COPIES_ON_VOLUME: Final = 3
 TRIAL_SAVES: Final = 2  # The second save needs room beside the first snapshot, like every later save.
+CORRECT_LIMIT_RANGE: Final = "Alternatively, correct the LimitRange or the webhook that sets the limit."
 
 
 class Flaw(NamedTuple):
@@ -71,10 +72,7 @@ def memory_flaw(spec: ClusterSpec, view: ClusterView, member: Server) -> Flaw | 
         return None
     if limit == memory_limit_bytes(spec):
         return shortage
-    other = (
-        "Alternatively, correct the LimitRange or the webhook that sets the limit. Under a full "
-        f"ResourceQuota, then delete Pod {member.pod.name}."
-    )
+    other = f"{CORRECT_LIMIT_RANGE} Under a full ResourceQuota, then delete Pod {member.pod.name}."
     return Flaw(shortage.phrase, f"{shortage.hint} {other}")
 
 

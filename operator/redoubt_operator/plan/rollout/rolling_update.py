@@ -45,8 +45,15 @@ from redoubt_operator.plan.owned.disruption_budgets import (
     is_eviction_pending,
     why_eviction_blocked,
 )
-from redoubt_operator.plan.rollout.member_proof import awaiting_trial, flaw_of, replacements, run_trials
-from redoubt_operator.resource.maxmemory import maxmemory_bytes
+from redoubt_operator.plan.rollout.member_proof import (
+    CORRECT_LIMIT_RANGE,
+    awaiting_trial,
+    flaw_of,
+    memory_shortage,
+    replacements,
+    run_trials,
+)
+from redoubt_operator.resource.maxmemory import maxmemory_bytes, memory_limit_bytes
 from redoubt_operator.resource.spec import ClusterSpec
 
 # Like minReadySeconds. Without this delay, a server that exits after its first command would reach a second
@@ -151,7 +158,7 @@ def _update_shard(
         granted = next((one for one in replicas if is_eviction_pending(view, shard, one)), None)
         victim = max(replicas, key=lambda one: (flaw_of(spec, view, shard, one) is not None, one.serial))
         if allows_eviction(spec, view, shard):
-            if victim.pod.node not in starting:
+            if victim.pod.node not in starting and _is_replaceable(spec, view, victim, draft):
                 starting.add(victim.pod.node)
                 _remove(view, victim, draft, replacement_of(spec, view, victim))
         elif granted is not None:  # Complete an interrupted eviction, which the budget already counts.
@@ -170,6 +177,28 @@ def _update_shard(
             f"Switching over from Pod {master.pod.name} to Pod {candidate.pod.name} for the rolling update."
         )
         switch_over(shard, candidate, because, draft, is_leaving=True)
+
+
+def _is_replaceable(spec: ClusterSpec, view: ClusterView, victim: Server, draft: Draft) -> bool:
+    """Return whether a replica's successor would have the memory for the data. Otherwise say why not.
+
+    A successor that runs out of memory leaves the master with the only copy, and a revert does not change
+    a LimitRange. If the API server refuses the dry run, as under a full quota, only the successor can tell.
+    """
+    shard, admission = view.shards[victim.shard], view.seen.admission
+    is_spare = len(shard.staying) > spec.members_per_shard
+    if memory_limit_bytes(spec) is not None or isinstance(admission, Unknown) or is_spare:
+        return True
+    if admission is None or admission.revision != view.revision:
+        draft.requeue(SOON_S)
+    elif flaw := memory_shortage(spec, shard, admission.memory_limit_bytes):
+        evidence = f"Pod {victim.pod.name} keeps running, because its replacement {flaw.phrase}"
+        hint = f"{flaw.hint} {CORRECT_LIMIT_RANGE}"
+        draft.block(Blocker(BlockerReason.ROLL_HALTED, evidence, hint, victim.shard))
+    else:
+        return True
+    draft.dry_run = replacement_of(spec, view, victim)
+    return False
 
 
 def replacement_of(spec: ClusterSpec, view: ClusterView, server: Server) -> Manifest:

@@ -12,6 +12,7 @@ from dataclasses import replace
 
 from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.container_failures import lacked_memory
+from redoubt_operator.model.observation import Admission
 from redoubt_operator.plan.config.member_memory import room_bytes
 from redoubt_operator.plan.core.draft import UNHURRIED_S, Blocker, Draft
 from redoubt_operator.plan.core.view import ClusterView, Server, Shard
@@ -38,7 +39,7 @@ def with_small_members(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s
     draft.requeue(UNHURRIED_S)
     view = replace(view, pods_admitted_small=frozenset(one.pod.name for one in small))
     admission = view.seen.admission
-    if admission is None or admission.revision != view.revision:
+    if not isinstance(admission, Admission) or admission.revision != view.revision:
         return view
     limit = admission.memory_limit_bytes
     names = (

@@ -6,7 +6,7 @@ import pytest
 
 from redoubt_operator.model.actions import Handover
 from redoubt_operator.model.file_actions import SaveSnapshot
-from redoubt_operator.model.observation import Admission, Unknown
+from redoubt_operator.model.observation import NO_ADMISSION, Admission, Unknown
 from redoubt_operator.plan.prediction import predict
 from redoubt_operator.resource import quantity
 from redoubt_operator.resource.maxmemory import MIB
@@ -26,7 +26,7 @@ class Admitting(Namespace):
         super().__init__(**spec)
         self.default_limit_mib, self.snapshot_mib, self.is_older = None, 30, False
         self.saves, self.errors = {}, {}
-        self.admission, self.dry_runs = None, 0
+        self.admission, self.dry_runs, self.admits_dry_runs = None, 0, True
 
     def observe(self):
         return replace(super().observe(), admission=self.admission)
@@ -39,6 +39,7 @@ class Admitting(Namespace):
             pod = pod_of(wanted.dry_run, 0, self.now_s)
             default = self.default_limit_mib and self.default_limit_mib * MIB
             self.admission = Admission(pod.revision, pod.memory_limit_bytes or default)
+            self.admission = self.admission if self.admits_dry_runs else NO_ADMISSION
         return wanted
 
     def _create_pod(self, manifest):
@@ -103,11 +104,30 @@ def filled(keys=100, default_limit_mib=None, **spec):
 
 
 def halted_by_limit_range(**spec):
+    """The dry runs fail at first, so only the new member reveals its limit."""
     world = filled(**UNLIMITED, **spec)
-    world.default_limit_mib = 170
+    world.default_limit_mib, world.admits_dry_runs = 170, False
     world.edit(**RESTART)
     world.run(30)
+    world.admits_dry_runs = True
     return world
+
+
+@pytest.mark.parametrize("spec", [{"update": {"surge": False}}, {"storage": {"size": "1Gi"}}])
+@pytest.mark.parametrize("remedy", ["revert", "raise the limit", "correct the LimitRange"])
+def test_no_replica_is_given_up_for_a_pod_that_would_be_admitted_without_room(spec, remedy):
+    world = filled(**UNLIMITED, **spec)
+    before, world.default_limit_mib = world.uids(), 170
+    world.edit(**RESTART)
+    world.run(30)
+    assert "memory limit of 170Mi" in world.stall() and world.uids() == before
+    if remedy == "correct the LimitRange":
+        world.default_limit_mib = 194
+    else:
+        world.edit(**({"podTemplate": {}} if remedy == "revert" else limit("194Mi")))
+    world.settle()
+    assert {one.pod.memory_limit_bytes for one in world.hosts.values()} <= {None, 194 * MIB}
+    assert (world.uids() == before, keys_of(world)) == (remedy == "revert", 100)
 
 
 @pytest.mark.parametrize("spec", [{}, {"update": {"surge": False}}, {"replicasPerShard": 0}, {"shards": 3}])
