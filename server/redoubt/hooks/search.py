@@ -6,7 +6,7 @@ dictionaries. Lower layers treat its encoding as opaque bytes.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING
 
 from mypy_extensions import mypyc_attr
@@ -44,12 +44,18 @@ class SearchHook:
         """Return the catalog for a snapshot. An empty catalog has no bytes."""
         return b""
 
-    def index_images(self) -> Iterator[bytes]:
-        """Yield the stored form of the indexes in pieces, for the end of a snapshot. b"" is a pause."""
+    def index_images(self, checksum: Callable[[], int]) -> Iterator[bytes]:
+        """Return the stored form of the indexes in pieces, for the end of a snapshot that begins now.
+
+        b"" is a pause. `checksum` returns the checksum of the snapshot's output so far.
+        """
         return iter([])
 
     def load_index_image(self, piece: bytes, dataset_bytes: int) -> None:
         """Take the next piece from a snapshot that has loaded this much data. A bad piece is no error."""
+
+    def dataset_loaded(self, checksum: int) -> None:
+        """Note that the databases hold exactly the keys of the snapshot with this checksum, or 0."""
 
     def catalog_changes(self) -> int:
         """Return a number that grows with every change of the catalog, or 0 for an empty catalog."""

@@ -143,6 +143,7 @@ class SyncReceiver:
         """Swap in the new dataset, and return the databases to free."""
         for keyspace, new in zip(self.state.keyspaces, self.keyspaces, strict=True):
             keyspace.swap(new)
+        self.state.search.dataset_loaded(self.loader.keys_checksum())
         self._end_loading()
         return self.keyspaces + self.garbage
 

@@ -121,6 +121,12 @@ class Definition:
         """Return arguments from which `parse_definition` builds an equal definition."""
         return list(self.words)
 
+    @property
+    def reads_only_schema(self) -> bool:
+        """Whether a document depends only on the fields of the schema."""
+        others = (self.filter, self.language_field, self.score_field, self.payload_field)
+        return all(other is None for other in others)
+
     def covers(self, key: bytes) -> bool:
         """Return whether a key has one of the prefixes."""
         return key.startswith(self.prefixes)

@@ -233,6 +233,7 @@ class AofLoader(FileJob):
         problem = self.state.search.install_catalog(self._loader.catalog)
         if problem:
             raise CorruptFile(self._path, reader.offset(), "valid search indexes", problem)
+        self.state.search.dataset_loaded(self._loader.keys_checksum())
         self.keys_loaded += self._loader.keys_loaded
         self._fields = dict(self._loader.fields)
         self._offset = int(self._fields.get(b"repl-offset", b"-1"))

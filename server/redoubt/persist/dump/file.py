@@ -326,6 +326,7 @@ class Load(FileJob):
             if problem:
                 self.fail(problem)
                 return
+            self.dump.state.search.dataset_loaded(self.loader.keys_checksum())
             count = self.loader.keys_loaded
             log.info("DB loaded from disk: %d keys in %d ms", count, now_ms - self.started_ms)
         self.dump.loaded(self.loader, now_ms)

@@ -91,6 +91,18 @@ class DatasetLoader(RdbSink):
         self._batch_database = 0
         self._failed_attempts = 0
         self._backoff_items = 0
+        # The checksum of the stream up to the first image, and the number of keys up to there, or -1.
+        self._checksum = 0
+        self._keys_before_images = -1
+        self._was_empty = not any(keyspace.key_count for keyspace in keyspaces)
+
+    def before_field(self, checksum: int) -> None:
+        if self._keys_before_images < 0:
+            self._checksum = checksum
+
+    def keys_checksum(self) -> int:
+        """Return the checksum that a sealed image must have, or 0 if it does not cover all keys."""
+        return self._checksum if self._was_empty and self._keys_before_images == self.keys_loaded else 0
 
     def field(self, name: bytes, text: bytes) -> None:
         if name == CATALOG_FIELD:
@@ -98,6 +110,8 @@ class DatasetLoader(RdbSink):
         elif name == INDEX_IMAGE_FIELD:
             if self._state is not None:
                 self._store_gathered()
+                if self._keys_before_images < 0:
+                    self._keys_before_images = self.keys_loaded
                 self._state.search.load_index_image(text, self.used_bytes())
         else:
             self.fields[name] = text

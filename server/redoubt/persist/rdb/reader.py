@@ -57,6 +57,9 @@ class RdbSink:
     def field(self, name: bytes, text: bytes) -> None:
         """Receive an auxiliary field."""
 
+    def before_field(self, checksum: int) -> None:
+        """Receive the checksum of the stream up to the next auxiliary field."""
+
     def resize(self, database: int, key_count: int, expiry_count: int) -> None:
         """Receive the announced size of a database."""
 
@@ -258,6 +261,7 @@ class RdbReader:
             key_count = source.length()
             self._sink.resize(self._database, key_count, source.length())
         elif code == OP_AUX:
+            self._sink.before_field(source.checksum())
             name = source.text()
             self._sink.field(name, source.text())
         elif code == OP_IDLE:

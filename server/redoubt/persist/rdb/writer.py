@@ -273,6 +273,10 @@ class RdbWriter:
         self._out.append(rest + self._crc.to_bytes(8, "little"))
         self.is_checksummed = False
 
+    def checksum(self) -> int:
+        """Return the checksum of the output that has been taken, or 0 if checksums are disabled."""
+        return self._crc
+
     def take(self) -> bytes:
         """Remove and return the output since the last call."""
         data = self.take_aside()

@@ -115,7 +115,7 @@ def begin_snapshot(
     stream_version = StreamVersion(state.limits, not is_receiving) if has_data else None
     snapshot = Snapshot(keyspaces, writer, fields, functions, stream_version)
     if has_data and has_indexes and not is_export and state.search.is_active:
-        snapshot.index_images = state.search.index_images()
+        snapshot.index_images = state.search.index_images(snapshot.checksum)
     return snapshot
 
 
@@ -260,6 +260,11 @@ class Snapshot:
         if buckets:
             self.write_buckets(cursor, buckets)
         return len(buckets) > 0
+
+    def checksum(self) -> int:
+        """Return the checksum of the output so far, or 0 if checksums are disabled."""
+        self._collect(self._writer.take())
+        return self._writer.checksum()
 
     def _write_image(self, pieces: Iterator[bytes]) -> None:
         piece = next(pieces, None)

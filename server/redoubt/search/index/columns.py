@@ -63,8 +63,7 @@ class Column(Generic[V]):
         if page is None:
             if value is None:
                 return
-            page = self.by_page[row // PAGE_ROWS] = [None] * PAGE_ROWS
-            self.size_bytes += allocated_bytes(page)
+            page = self._add_page(row)
         if (old := page[at]) is not None:
             self.size_bytes -= self._size_of(old)
         page[at] = value
@@ -72,6 +71,17 @@ class Column(Generic[V]):
             self.size_bytes += self._size_of(value)
             if row >= self._length:
                 self._length = row + 1
+
+    def extend(self, rows: list[int], values: list[V | None]) -> None:
+        """Set ascending rows, which are above all rows so far."""
+        pages, size_of, size_bytes, last = self.by_page, self._size_of, 0, self._length - 1
+        for row, value in zip(rows, values, strict=True):
+            if value is not None:
+                (pages.get(row // PAGE_ROWS) or self._add_page(row))[row % PAGE_ROWS] = value
+                size_bytes += size_of(value)
+                last = row
+        self.size_bytes += size_bytes
+        self._length = last + 1
 
     def pages(self) -> list[list[V | None]]:
         """Return the pages, whose objects a compaction of the heap may replace with copies."""
@@ -82,3 +92,9 @@ class Column(Generic[V]):
         while self.by_page:
             self.by_page.popitem()
             yield
+
+    def _add_page(self, row: int) -> list[V | None]:
+        page: list[V | None] = [None] * PAGE_ROWS
+        self.by_page[row // PAGE_ROWS] = page
+        self.size_bytes += allocated_bytes(page)
+        return page

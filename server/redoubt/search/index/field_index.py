@@ -11,6 +11,8 @@ from collections.abc import Iterable, Iterator
 from itertools import islice
 from typing import Any, Final, TypeVar
 
+import numpy as np
+from numpy.typing import NDArray
 from pyroaring import BitMap
 
 from redoubt.data.work import Work, finish
@@ -24,6 +26,8 @@ T = TypeVar("T")
 VALUES_PER_STEP: Final = 96
 # A longer value can have too many tags to be stored without a pause.
 _QUICK_VALUE_BYTES_MAX: Final = 64
+# An image omits a longer tag or sort text, which keeps its records small.
+STORED_VALUE_BYTES_MAX: Final = 512
 
 
 class FieldIndex(ABC):
@@ -47,13 +51,35 @@ class FieldIndex(ABC):
         """Bring documents from an image up to date with their hash values, without a pause.
 
         Return the ids that still need `parse` and `store`, because their values are invalid or take long.
-        An image has only texts and links, so most field types store the values here.
+        Only texts have fingerprints, so the other field types store the values again.
         """
         remaining = []
         for document_id, value in values.items():
-            if value is not None and not self._store_quickly(document_id, value):
+            if value is None:
+                finish(self.store(document_id, []))
+            elif not self._store_quickly(document_id, value):
                 remaining.append(document_id)
         return remaining
+
+    def stored_values(self, rows: NDArray[np.uint32], omitted: BitMap) -> list[Any]:
+        """Return what a sealed image adds for some documents. Add the incomplete ones to `omitted`."""
+        texts = self.sort_texts.many(rows) if self.sort_texts else []
+        for at, text in enumerate(texts):
+            if text and len(text) > STORED_VALUE_BYTES_MAX:
+                omitted.add(rows[at])
+                texts[at] = None
+        return [list(self.missing & BitMap(rows.tolist())) if self.missing else [], texts]
+
+    def restore_values(self, ids: list[int], values: list[Any]) -> None:
+        """Reverse `stored_values`."""
+        missing, texts = values
+        self.missing.update(missing)
+        if texts:
+            self.sort_texts.extend(ids, texts)
+
+    def merge_restored(self) -> Work[None]:
+        """Finish the work that `restore_values` has deferred."""
+        yield from ()
 
     def reserve(self, id_count: int) -> None:
         """Let `store` take any id below this count."""

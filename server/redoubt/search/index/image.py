@@ -1,8 +1,9 @@
 """The image of an index: the parts that are expensive to build, in a form that a snapshot can carry.
 
-An image has the document ids, the words and postings of TEXT fields, and the links of vector graphs. It is
-only a head start. The usual backfill then reads every key, and skips the texts and vectors that are
-unchanged. An image that is outdated in any way therefore gives the same index.
+An image has the document ids, the words and postings of TEXT fields, and the links of vector graphs. Without
+a seal, it is only a head start. The usual backfill then reads every key, and skips the texts and vectors that
+are unchanged. An image that is outdated in any way therefore gives the same index. An image that is written
+for a seal (seal.py) also has the other values and the deadlines, and names the keys that may differ.
 
 That also lets the index change while the image is written. From its first change on, a document is left out
 of all further records. The documents come before the postings, so the image has the words of every document
@@ -13,8 +14,10 @@ Each record is a list of plain values that takes less than a millisecond to writ
 The records come in this order. A change of their layout needs a new `stored_indexes.FORMAT`.
 
     [DOCUMENTS, ids, keys, lengths, peaks, [fingerprints, sequences] of each TEXT field]   by ascending id
+        for a seal, followed by: deadlines, the `stored_values` of each field
     [WORDS, [key, number, postings, planes] of each lexicon entry]                         by ascending key
     [CHANGED, ids]
+    [DOUBTFUL, ids, keys]                                     for a seal
     for each VECTOR field:
         [NODES, field, ...] ... [GRAPH, field, is complete]   for each graph
         [RANGES, field, ranges]                               with COMPRESSION, before the 8-bit graphs
@@ -31,14 +34,17 @@ from pyroaring import BitMap
 from redoubt.data.knn.store import VectorStore
 from redoubt.data.knn.stored_graph import Draft, Nodes, nodes_of
 from redoubt.data.work import finish
+from redoubt.search.index.field_index import batches
 from redoubt.search.index.index import Index
 from redoubt.search.index.lexicon import Entry
 from redoubt.search.index.postings import Postings, as_array, as_bitmap, blocks, gathered
+from redoubt.search.index.seal import KeySet, Trace
+from redoubt.search.index.sorted_numbers import RUN_PAIR_BYTES
 from redoubt.search.index.text_index import TextIndex
 from redoubt.search.index.vector_index import VectorIndex
 from redoubt.search.schema import Definition
 
-DOCUMENTS, WORDS, CHANGED, RANGES, NODES, GRAPH = range(6)
+DOCUMENTS, WORDS, CHANGED, RANGES, NODES, GRAPH, DOUBTFUL = range(7)
 DOCUMENTS_PER_RECORD: Final = 128
 WORDS_PER_RECORD: Final = 128
 # A record ends early at this size.
@@ -47,15 +53,17 @@ RECORD_BYTES: Final = 64 << 10
 CHANGED_PER_RECORD: Final = 2
 
 
-def is_worth_storing(index: Index) -> bool:
+def is_worth_storing(index: Index, trace: Trace | None) -> bool:
     """Return whether an image would shorten the backfill."""
+    if trace is not None and index.ids:
+        return True
     return bool(index.corpus.position_count) or any(
         store.table.graphs or store.drafts for store in index.vector_stores()
     )
 
 
-def records_of(index: Index) -> Generator[list[Any] | None, None, None]:
-    """Yield the records of an image, with None for a pause."""
+def records_of(index: Index, trace: Trace | None) -> Generator[list[Any] | None, None, None]:
+    """Yield the records of an image, with None for a pause. A trace adds what a seal needs."""
     with index.watched() as changed:
         written = BitMap()
         for block in blocks(index.ids, DOCUMENTS_PER_RECORD):
@@ -64,12 +72,14 @@ def records_of(index: Index) -> Generator[list[Any] | None, None, None]:
             for ids in blocks(block, 1 + int(len(block) * RECORD_BYTES // (4 * words + 1))):
                 if ids := ids - changed:
                     written |= ids
-                    yield _documents(index, ids)
+                    yield _documents(index, ids, trace)
         yield from _words(index, changed)
         # These documents changed after their record, so the image may have only some of their postings.
         doubtful = changed & written
     for ids in blocks(doubtful, CHANGED_PER_RECORD):
         yield [CHANGED, list(ids)]
+    if trace is not None:
+        yield from _doubtful(index, trace, written, changed)
     for name, field in index.fields.items():
         if isinstance(field, VectorIndex):
             yield from _graphs(name, field.exact)
@@ -78,11 +88,30 @@ def records_of(index: Index) -> Generator[list[Any] | None, None, None]:
                 yield from _graphs(name, field.compressed)
 
 
-def _documents(index: Index, ids: BitMap) -> list[Any]:
+def _documents(index: Index, ids: BitMap, trace: Trace | None) -> list[Any]:
     rows, corpus = as_array(ids), index.corpus
     texts = [field.stored(rows) for field in _text_fields(index)]
     lengths, peaks = (gathered(column, rows).tolist() for column in (corpus.lengths, corpus.peaks))
-    return [DOCUMENTS, rows.tolist(), index.keys_of(rows), lengths, peaks, texts]
+    keys = index.keys_of(rows)
+    record = [DOCUMENTS, rows.tolist(), keys, lengths, peaks, texts]
+    if trace is None:
+        return record
+    deadlines = [index.deadlines.get(key or b"") for key in keys] if len(index.deadlines) else []
+    return [*record, deadlines, *[field.stored_values(rows, trace.ids) for field in index.fields.values()]]
+
+
+def _doubtful(index: Index, trace: Trace, written: BitMap, changed: BitMap) -> Iterator[list[Any]]:
+    """Name the documents that may differ from the snapshot.
+
+    An id in `changed` is missing from the image, or may belong to another key there, so it needs its name.
+    The removed keys come last, because a key can be removed before its name is written.
+    """
+    for ids in blocks(trace.ids & written, 8 * DOCUMENTS_PER_RECORD):
+        yield [DOUBTFUL, list(ids), []]
+    for ids in blocks(changed, DOCUMENTS_PER_RECORD):
+        yield [DOUBTFUL, [], [key for key in index.keys_of(as_array(ids)) if key is not None]]
+    for keys in batches(list(trace.names.keys), DOCUMENTS_PER_RECORD):
+        yield [DOUBTFUL, [], keys]
 
 
 def _words(index: Index, changed: BitMap) -> Iterator[list[Any] | None]:
@@ -151,18 +180,29 @@ class ImageReader:
 
     def __init__(self, definition: Definition) -> None:
         self.index = Index(definition)
+        # What may differ from the snapshot, if the image is sealed.
+        self.doubtful_ids, self.doubtful_keys = BitMap(), KeySet()
         self._draft: Draft | None = None
         self._draft_bytes = 0
 
     def size_bytes(self) -> int:
         """Return the size of the index, before the backfill adds the vectors and the other fields."""
-        return self.index.size_bytes() + self._draft_bytes
+        return self.index.size_bytes() + self.index.deadlines.size_bytes() + self._draft_bytes
+
+    def merge_bytes(self) -> int:
+        """Return the memory that `Index.merge_restored` needs for a moment."""
+        return RUN_PAIR_BYTES * len(self.index)
 
     def read(self, record: list[Any]) -> None:
         """Apply the next record, in the writer's order. A malformed record can raise any exception."""
         kind, *values = record
         if kind == DOCUMENTS:
-            self._read_documents(*values)
+            self._read_documents(*values[:5])
+            if values[5:]:
+                self._read_values(*values[:2], *values[5:])
+        elif kind == DOUBTFUL:
+            self.doubtful_ids.update(values[0])
+            self.doubtful_keys.update(values[1])
         elif kind == WORDS:
             entries = [
                 Entry(key, number, _unpacked(postings), planes and list(map(_unpacked, planes)))
@@ -185,6 +225,13 @@ class ImageReader:
         self.index.corpus.restore(ids, lengths, peaks)
         for field, stored in zip(_text_fields(self.index), texts, strict=True):
             field.restore(ids, *stored)
+
+    def _read_values(self, ids: list[int], keys: list[bytes], deadlines: list[int], *fields: Any) -> None:
+        for at, due_ms in enumerate(deadlines):
+            if due_ms:
+                self.index.deadlines.set(keys[at], due_ms)
+        for field, values in zip(self.index.fields.values(), fields, strict=True):
+            field.restore_values(ids, values)
 
     def _read_graph(self, kind: int, name: bytes, *values: Any) -> None:
         """Collect NODES records in a draft, which the next GRAPH record keeps or discards."""

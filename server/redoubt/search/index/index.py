@@ -9,7 +9,8 @@ from __future__ import annotations
 
 from array import array
 from collections import deque
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from math import isfinite
 from typing import Any
@@ -20,6 +21,7 @@ from pyroaring import BitMap
 
 from redoubt.commands.arguments import number
 from redoubt.data.knn.store import VectorStore
+from redoubt.data.types.expiry_index import ExpiryIndex
 from redoubt.data.types.hash import Hash
 from redoubt.data.work import Work
 from redoubt.resp.replies import CommandError
@@ -29,6 +31,7 @@ from redoubt.search.index.field_index import FieldIndex
 from redoubt.search.index.key_table import KeyTable
 from redoubt.search.index.numeric_index import GeoIndex, NumericIndex
 from redoubt.search.index.postings import Floats, gathered, pad
+from redoubt.search.index.seal import Trace
 from redoubt.search.index.shape_index import ShapeIndex
 from redoubt.search.index.statistics import statistics_of
 from redoubt.search.index.tag_index import TagIndex
@@ -79,6 +82,8 @@ class Index:
         self.ids = self._table.ids
         self._pins: dict[int, BitMap] = {}
         self._watches: dict[int, BitMap] = {}
+        self._traces: list[Trace] = []
+        self.deadlines = ExpiryIndex()  # when a TTL changes the document of a key
         self._changes: deque[tuple[int, Work[None]]] = deque()
         self.unverified = BitMap()  # the documents from an image whose keys have not been read yet
 
@@ -106,6 +111,8 @@ class Index:
     def remove(self, key: bytes) -> None:
         """Remove a key if it is indexed. For a large document, `settle` releases the rest of the memory."""
         if (document_id := self._table.id_of(key)) is not None:
+            for trace in self._traces:
+                trace.names.update((key,))
             self._table.remove(key, document_id)
             self.payloads.put(document_id, None)
             self._enqueue(document_id, [[] for _ in self.fields], self.definition.language)
@@ -132,15 +139,29 @@ class Index:
         """Return a context that also collects the ids with unfinished changes, and lets ids be reused."""
         return Pin(self._watches, [document_id for document_id, _ in self._changes])
 
+    @contextmanager
+    def traced(self, pending_keys: Iterable[bytes]) -> Iterator[Trace]:
+        """Return a context that collects all changes, beginning with the keys that are not indexed yet."""
+        with self.watched() as ids:
+            self._traces.append(trace := Trace(ids, pending_keys))
+            try:
+                yield trace
+            finally:
+                self._traces.remove(trace)
+
     def restore(self, ids: list[int], keys: list[bytes]) -> None:
-        """Add the keys of an image, with ascending ids."""
-        for document_id, key in zip(ids, keys, strict=True):
-            self._table.restore(key, document_id)
+        """Add the keys of an image, with ascending ids. `merge_restored` must follow before any other use."""
+        self._table.restore(ids, keys)
         self.unverified.update(ids)
         for field in self.fields.values():
             field.reserve(ids[-1] + 1)
         if self.definition.score_field is not None:
             pad(self._scores, ids[-1] + 1)
+
+    def merge_restored(self) -> Work[None]:
+        yield from self._table.merge_restored()
+        for field in self.fields.values():
+            yield from field.merge_restored()
 
     def verify(self, hashes: dict[int, Hash]) -> set[int]:
         """Complete unverified documents field by field. Return the ids that the caller must still `put`.
@@ -156,23 +177,18 @@ class Index:
             values = {one: value.get(field.path) if is_read else None for one, value in hashes.items()}
             remaining.update(field_index.verify(values))
             if b"INDEXMISSING" in field.flags:
+                field_index.missing -= BitMap(values)
                 field_index.missing.update([one for one, value in values.items() if value is None])
         return remaining
 
     def can_verify(self) -> bool:
         """Return whether there are unverified hashes that depend only on the fields of the schema."""
         definition = self.definition
-        others = (
-            definition.filter,
-            definition.language_field,
-            definition.score_field,
-            definition.payload_field,
-        )
         if not self.unverified or self._changes or definition.is_json:
             return False
         # One shape takes as long as a whole batch of other values.
         has_shapes = any(field.type is FieldType.GEOSHAPE for field in definition.fields)
-        return not has_shapes and all(other is None for other in others)
+        return not has_shapes and definition.reads_only_schema
 
     def id_of(self, key: bytes) -> int | None:
         return self._table.id_of(key)

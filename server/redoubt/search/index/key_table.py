@@ -8,8 +8,9 @@ from __future__ import annotations
 
 from array import array
 from collections.abc import Iterable
-from typing import Final
+from typing import Any, Final
 
+import numpy as np
 from pyroaring import BitMap
 
 from redoubt.data.key_slot import key_slot
@@ -52,21 +53,28 @@ class KeyTable:
             usable = usable - ids
         document_id = usable.min() if usable else len(self.keys)
         self._free.discard(document_id)
-        self._put(key, document_id)
-        return document_id
-
-    def restore(self, key: bytes, document_id: int) -> None:
-        """Give a new key an id that is above all ids so far."""
-        if document_id > len(self.keys):
-            self._free.add_range(len(self.keys), document_id)
-        self._put(key, document_id)
-
-    def _put(self, key: bytes, document_id: int) -> None:
         self.ids.add(document_id)
         self.keys.put(document_id, key)
         position = _position(key)
         self._order.add(position, document_id)
         self._count(position, 1)
+        return document_id
+
+    def restore(self, ids: list[int], keys: list[Any]) -> None:
+        """Add keys with ascending ids to a new table. `merge_restored` must follow before any other use."""
+        added = BitMap(ids)
+        self._free.add_range(len(self.keys), ids[-1])
+        self._free -= added
+        self.ids |= added
+        self.keys.extend(ids, keys)
+        slots, hashes = (np.fromiter(map(one, keys), np.int64, len(keys)) for one in (key_slot, hash))
+        self._order.restore(slots << _HASH_BITS | hashes & _HASH_MASK, np.array(ids))
+        np.add.at(np.frombuffer(self._slot_counts, np.uint32), slots, 1)
+
+    def merge_restored(self) -> Work[None]:
+        is_used = np.frombuffer(self._slot_counts, np.uint32) > 0
+        self.slots = int.from_bytes(np.packbits(is_used, bitorder="little").tobytes(), "little")
+        return self._order.merge_restored()
 
     def remove(self, key: bytes, document_id: int) -> None:
         self._free.add(document_id)

@@ -11,6 +11,8 @@ from collections.abc import Callable
 from math import isnan, nan
 from typing import Any, Final
 
+import numpy as np
+from numpy.typing import NDArray
 from pyroaring import BitMap
 
 from redoubt.commands.arguments import number
@@ -63,6 +65,22 @@ class NumericIndex(FieldIndex):
 
     def reserve(self, id_count: int) -> None:
         pad(self.first_values, id_count, nan)
+
+    def stored_values(self, rows: NDArray[np.uint32], omitted: BitMap) -> list[Any]:
+        if self._multiple_values:
+            omitted.update(rows[[one is not None for one in self._multiple_values.many(rows)]].tolist())
+        return [gathered(self.first_values, rows).tobytes(), *super().stored_values(rows, omitted)]
+
+    def restore_values(self, ids: list[int], values: list[Any]) -> None:
+        super().restore_values(ids, values[1:])
+        rows, numbers = np.array(ids), np.frombuffer(values[0])
+        np.frombuffer(self.first_values)[rows] = numbers
+        if self.field.is_indexed:
+            is_set = ~np.isnan(numbers)
+            self.order.restore(numbers[is_set], rows[is_set])
+
+    def merge_restored(self) -> Work[None]:
+        return self.order.merge_restored()
 
     def between(self, low: float, high: float, within: BitMap) -> Work[BitMap]:
         """Return the candidates that have a value in a closed range."""

@@ -38,6 +38,18 @@ def added(postings: Postings, document_id: int) -> Postings:
     return postings if len(postings) <= ARRAY_IDS_MAX else BitMap(postings, optimize=False)
 
 
+def extended(postings: Postings, ids: list[int]) -> Postings:
+    """Add one or more ascending ids, which are above all ids of the set."""
+    if isinstance(postings, BitMap):
+        postings.update(ids)
+        return postings
+    if postings is None and len(ids) == 1:
+        return ids[0]
+    before = (postings,) if isinstance(postings, int) else postings or ()
+    joined = array("I", [*before, *ids])
+    return joined if len(joined) <= ARRAY_IDS_MAX else BitMap(joined, optimize=False)
+
+
 def removed(postings: Postings, document_id: int) -> Postings:
     """Remove an id that is in the set."""
     if postings is None or isinstance(postings, int):

@@ -9,16 +9,22 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any, Final
 
+import numpy as np
+from numpy.typing import NDArray
+from pyroaring import BitMap
+
 from redoubt.data.storage.sorted_terms import SortedTerms
 from redoubt.data.work import Work
 from redoubt.search.index.columns import Column, allocated_bytes
-from redoubt.search.index.field_index import VALUES_PER_STEP, FieldIndex
-from redoubt.search.index.postings import POSTING_BYTES, Postings, added, contains, removed
+from redoubt.search.index.field_index import STORED_VALUE_BYTES_MAX, VALUES_PER_STEP, FieldIndex
+from redoubt.search.index.postings import POSTING_BYTES, Postings, added, contains, extended, removed
 from redoubt.search.languages import lowered
 from redoubt.search.schema import Field
 
 # The integer that holds the only id of a tag.
 _POSTINGS_BYTES: Final = 32
+# An image omits the tags of a document that has more, which keeps its records quick to read.
+STORED_TAGS_MAX: Final = 16
 
 
 class TagIndex(FieldIndex):
@@ -52,6 +58,34 @@ class TagIndex(FieldIndex):
             text, tag = self._sort_text(values), self._by_document.get(document_id)
             self.sort_texts.put(document_id, tag if isinstance(tag, bytes) and tag == text else text)
             self._sort_bytes += self._own_sort_bytes(document_id)
+
+    def stored_values(self, rows: NDArray[np.uint32], omitted: BitMap) -> list[Any]:
+        by_document = self._by_document.many(rows)
+        for at, tags in enumerate(by_document):
+            if tags and not _is_stored(tags):
+                omitted.add(rows[at])
+                by_document[at] = None
+        return [by_document, *super().stored_values(rows, omitted)]
+
+    def restore_values(self, ids: list[int], values: list[Any]) -> None:
+        by_document, missing, texts = values
+        by_tag: dict[bytes, list[int]] = {}
+        for document_id, tags in zip(ids, by_document, strict=True):
+            for tag in (tags,) if isinstance(tags, bytes) else dict.fromkeys(tags or ()):
+                by_tag.setdefault(tag, []).append(document_id)
+        shared = {tag: self.tags.put(tag, extended(self.tags.get(tag), own)) for tag, own in by_tag.items()}
+        self._record_count += sum(map(len, by_tag.values()))
+        by_document = [
+            shared[tags] if isinstance(tags, bytes) else tags and tuple(shared[tag] for tag in tags)
+            for tags in by_document
+        ]
+        self._by_document.extend(ids, by_document)
+        for at, text in enumerate(texts):
+            if text == by_document[at]:
+                texts[at] = by_document[at]
+            elif text is not None:
+                self._sort_bytes += allocated_bytes(text)
+        super().restore_values(ids, [missing, texts])
 
     def sort_bytes(self) -> int:
         return super().sort_bytes() + self._sort_bytes
@@ -140,3 +174,9 @@ class TagIndex(FieldIndex):
 
 def _own_bytes(tags: bytes | tuple[bytes, ...]) -> int:
     return 0 if isinstance(tags, bytes) else allocated_bytes(tags)
+
+
+def _is_stored(tags: bytes | tuple[bytes, ...]) -> bool:
+    if isinstance(tags, bytes):
+        return len(tags) <= STORED_VALUE_BYTES_MAX
+    return len(tags) <= STORED_TAGS_MAX and sum(map(len, tags)) <= STORED_VALUE_BYTES_MAX

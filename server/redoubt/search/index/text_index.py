@@ -141,8 +141,7 @@ class TextIndex(FieldIndex):
     def restore(self, ids: list[int], fingerprints: list[int], sequences: list[bytes | None]) -> None:
         """Add documents whose postings the lexicon restores."""
         np.frombuffer(self._fingerprints, np.int64)[ids] = fingerprints
-        for document_id, sequence in zip(ids, sequences, strict=True):
-            self._sequences.put(document_id, sequence)
+        self._sequences.extend(ids, sequences)
         numbers = np.frombuffer(b"".join(filter(None, sequences)), np.uint32)
         self._corpus.position_count += int(np.count_nonzero(numbers != VALUE_BOUNDARY))
 

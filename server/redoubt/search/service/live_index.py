@@ -8,8 +8,8 @@ queues name the keys to read, so a key may be named twice and in any order:
 - scans: the backfill, and the slots that lost all their keys at once,
 - leftovers of an aborted slot import. Queries exclude the slots of other shards, and so need not wait.
 
-After a load, the backfill first checks hashes against the index's image in batches (`Index.verify`). It then
-names only the keys that differ, or that a batch cannot handle.
+After a load, the backfill of a sealed image names only the keys that the seal exempts. Any other image is
+checked against all hashes in batches (`Index.verify`), which name the keys that differ or are unusual.
 
 `step` works on the queues. Background time slices call it, and so does a query that needs the result.
 """
@@ -19,18 +19,18 @@ from __future__ import annotations
 import logging
 from collections import OrderedDict, deque
 from collections.abc import Callable, Iterator
-from contextlib import suppress
+from contextlib import AbstractContextManager, nullcontext, suppress
 from itertools import chain
 from typing import TYPE_CHECKING, Final
 
 from redoubt.cluster.slots import mask_of
 from redoubt.data.keyspace.scan import scan_keys
-from redoubt.data.types.expiry_index import ExpiryIndex
 from redoubt.data.types.hash import Hash
 from redoubt.data.work import Work, finish
 from redoubt.search import documents
 from redoubt.search.footprint import require_running
 from redoubt.search.index.index import Failures, Index
+from redoubt.search.index.seal import Trace, is_sealable
 from redoubt.search.pipeline.document_filter import DocumentFilter
 
 if TYPE_CHECKING:
@@ -39,6 +39,7 @@ if TYPE_CHECKING:
     from redoubt.search.schema import Definition
     from redoubt.search.service.catalog import Record
     from redoubt.search.service.index_failure import Failure
+    from redoubt.search.service.stored_indexes import Image
     from redoubt.state.server import ServerState
 
 log = logging.getLogger("redoubt")
@@ -65,7 +66,7 @@ class LiveIndex:
     """An index, and the keys that it has yet to read."""
 
     def __init__(
-        self, state: ServerState, record: Record, definition: Definition, image: Index | None = None
+        self, state: ServerState, record: Record, definition: Definition, image: Image | None = None
     ) -> None:
         self.state = state
         self.record = record
@@ -84,7 +85,6 @@ class LiveIndex:
         self.steps = self.measured_steps = 0
         self.changed: OrderedDict[bytes, None] = OrderedDict()
         self._changes_taken = 0
-        self._deadlines = ExpiryIndex()
         # A scan yields None after a batch of work that found no key.
         self._scans: deque[Iterator[bytes | None]] = deque()
         self._leftovers: Iterator[bytes | None] = iter(())
@@ -92,11 +92,14 @@ class LiveIndex:
         self._keys_scanned = 0
         self._keys_to_scan = 0
         self._filter = None if definition.filter is None else DocumentFilter(definition)
-        self._update: Work[None] | None = None  # of a large document, which takes several steps
+        # The work on a large document or on a loaded image, which takes several steps and precedes all other.
+        self._update: Work[None] | None = None
+        self._updated_key = b""
         self._empty_bytes = self.size_bytes()
-        self._has_image = image is not None
+        self._image = image
         if image is not None:
-            self.index, self.definition = image, image.definition
+            self.index, self.definition = image.index, image.index.definition
+            self._update = self.index.merge_restored()
 
     @property
     def is_building(self) -> bool:
@@ -120,7 +123,7 @@ class LiveIndex:
     def is_idle(self) -> bool:
         """Return whether only a change of a key can give this index work."""
         has_work = self.changed or self._update or self._scans or self.leftover_slots or self._awaits_graphs
-        return not (has_work or self.is_rebuild or self._deadlines.next_ms > 0 or self.failure)
+        return not (has_work or self.is_rebuild or self.index.deadlines.next_ms > 0 or self.failure)
 
     def note_built(self) -> None:
         """End a complete build, so that later writes cannot make the index count as unbuilt again."""
@@ -143,7 +146,7 @@ class LiveIndex:
         return (self.size_bytes() - self._empty_bytes) / max(self._keys_scanned, len(self.index), 1)
 
     def size_bytes(self) -> int:
-        return self.index.size_bytes() + self._deadlines.size_bytes()
+        return self.index.size_bytes() + self.index.deadlines.size_bytes()
 
     def document(self, key: bytes) -> documents.Document | None:
         """Return the current document of a key, without recording an access or deleting an expired key."""
@@ -175,14 +178,27 @@ class LiveIndex:
 
     def backfill(self) -> None:
         """Index the existing keys. Staged keys come first, as they can move to the database meanwhile."""
-        for keyspace in (*self.keyspace.arriving, self.keyspace):
-            if keyspace.key_count or self._scans:  # an empty database can still receive the staged keys
-                self._keys_to_scan += keyspace.key_count
-                self._scans.append(self._covered_keys(keyspace))
-                self.is_backfilling = self._awaits_graphs = True
-        if self._has_image:
+        image, self._image = self._image, None
+        if image is not None and image.is_trusted() and not self.keyspace.arriving:
+            self.index.unverified &= image.doubtful_ids
+            self._scans.append(iter(image.doubtful_keys.keys))
+        else:
+            for keyspace in (*self.keyspace.arriving, self.keyspace):
+                if keyspace.key_count or self._scans:  # an empty database can still receive the staged keys
+                    self._keys_to_scan += keyspace.key_count
+                    self._scans.append(self._covered_keys(keyspace))
+        if image is not None:
             self._scans.append(self._unverified_keys())
+        if self._scans:
             self.is_backfilling = self._awaits_graphs = True
+
+    def traced(self) -> AbstractContextManager[Trace | None]:
+        """Return a context with the trace for a snapshot that begins now, or None if no seal is possible."""
+        is_whole = not (self._scans or self.leftover_slots or self.keyspace.arriving or self.failure)
+        # A key that has failed has no document, and may succeed after a restart.
+        if not is_whole or self.index.failures.count or not is_sealable(self.definition):
+            return nullcontext()
+        return self.index.traced([*self.changed, *([self._updated_key] if self._update else [])])
 
     def review(self, keys: Iterator[bytes | None]) -> None:
         """Read these keys again before the next query."""
@@ -243,7 +259,7 @@ class LiveIndex:
                 hashes[document_id] = value
                 size_bytes += value.size_bytes()
                 if due_ms:
-                    self._deadlines.set(key, due_ms)
+                    self.index.deadlines.set(key, due_ms)
         try:
             verified = hashes.keys() - index.verify(hashes)
         except Exception:
@@ -263,7 +279,7 @@ class LiveIndex:
 
     def is_current(self) -> bool:
         """Return whether the index has all writes and expirations so far, apart from its scans."""
-        return not (self.changed or self._update or 0 < self._deadlines.next_ms < self.state.unix_ms())
+        return not (self.changed or self._update or 0 < self.index.deadlines.next_ms < self.state.unix_ms())
 
     def catch_up(self) -> Work[None]:
         """Index the writes and expirations so far. Later writes cannot prolong this work."""
@@ -272,7 +288,7 @@ class LiveIndex:
         while self._changes_taken < changes_due:
             self.step()
             yield
-        while 0 < self._deadlines.next_ms < now_ms:
+        while 0 < self.index.deadlines.next_ms < now_ms:
             self._step(self._expired_key)
             yield
         last_update = self._update
@@ -301,7 +317,7 @@ class LiveIndex:
         """Remove a deleted key ahead of its turn."""
         while self._update is not None:
             self.step()
-        self._deadlines.remove(key)
+        self.index.deadlines.remove(key)
         self.index.remove(key)
         finish(self.index.settle())
 
@@ -311,7 +327,7 @@ class LiveIndex:
             key = next_key()
             if key is None:
                 return
-            self._update = self._index_key(key)
+            self._update, self._updated_key = self._index_key(key), key
         if next(self._update, True):
             self._update = None
 
@@ -321,7 +337,7 @@ class LiveIndex:
         return self.changed.popitem(last=False)[0]
 
     def _expired_key(self) -> bytes | None:
-        return next(iter(self._deadlines.due(self.state.unix_ms(), 1)), None)
+        return next(iter(self.index.deadlines.due(self.state.unix_ms(), 1)), None)
 
     def _scanned_key(self) -> bytes | None:
         """Return the next key of the oldest scan, or None for a pause or its end. A scan must be pending."""
@@ -348,9 +364,9 @@ class LiveIndex:
             if document is not None and self.state.memory.limit_bytes:
                 document.require = self._require_for_indexing
             if due_ms:
-                self._deadlines.set(key, due_ms)
+                self.index.deadlines.set(key, due_ms)
             else:
-                self._deadlines.remove(key)
+                self.index.deadlines.remove(key)
             if document is None or not (self._filter is None or self._filter.accepts(document)):
                 self.index.remove(key)
                 yield from self.index.settle()
@@ -359,7 +375,7 @@ class LiveIndex:
         except Exception:
             # This code can run inside an unrelated write, which must still complete and replicate.
             log.exception("Index %r could not index a key", self.name.decode(errors="replace"))
-            self._deadlines.remove(key)
+            self.index.deadlines.remove(key)
             self.index.failures = Failures(self.index.failures.count + 1, b"Internal error", key)
             with suppress(Exception):  # queries lose the old document even if a field then fails again
                 self.index.remove(key)

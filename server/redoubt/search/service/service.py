@@ -344,12 +344,14 @@ class SearchService(SearchHook):
     def encoded_catalog(self) -> bytes:
         return self.catalog.encode()
 
-    def index_images(self) -> Iterator[bytes]:
-        if self.state.config.search_save_indexes:
-            yield from pieces_of(self.indexes.all())
+    def index_images(self, checksum: Callable[[], int]) -> Iterator[bytes]:
+        return pieces_of(self.indexes.all() if self.state.config.search_save_indexes else [], checksum)
 
     def load_index_image(self, piece: bytes, dataset_bytes: int) -> None:
         self.indexes.stored.load(piece, dataset_bytes)
+
+    def dataset_loaded(self, checksum: int) -> None:
+        self.indexes.stored.accept_seals(checksum)
 
     def catalog_changes(self) -> int:
         return self.catalog.changes
