@@ -26,7 +26,6 @@ from tests.sim.life.scattered import PREFIX
 from tests.sim.life.script import Step, Violation
 from tests.sim.life.standby import Standby
 from tests.sim.life.steps import perform
-from tests.sim.life.verdicts import CURRENT
 
 # The operator needs a minute to replace a replica without a link, and 40 s for the Pods of a deleted Node.
 RECOVERY_MS_MAX: Final = 120_000
@@ -111,8 +110,7 @@ def _finish_changes(life: Life) -> None:
     """Check that the verdict becomes Current, and wait until the promises of the last spec apply."""
 
     def has_finished() -> bool:
-        is_current = life.verdicts.verdict() == CURRENT or life.standby is not None
-        return is_current and not life.verdicts.faults() and len(life.cluster.layouts) == 1
+        return life.verdicts.is_done() and not life.verdicts.faults() and len(life.cluster.layouts) == 1
 
     if not reaches(life, has_finished, RECOVERY_MS_MAX):
         raise Violation("verdict", f"{life.verdicts.summary()} after the repair: {life.cluster.describe()}")

@@ -21,6 +21,7 @@ from tests.sim.life.cluster import Cluster
 from tests.sim.life.disturbances import NEVER, Disturbance, Disturbances, Effect
 from tests.sim.life.layout import TINY_DATA_BYTES, TINY_MEMORY, TINY_SIZE
 from tests.sim.life.script import Violation
+from tests.sim.managed_sites import USER_PENDING
 
 CURRENT: Final = "Current"
 FAILED: Final = "Failed"
@@ -46,6 +47,13 @@ class Verdicts:
         return (
             FAILED if cluster.holds("Stalled") else IN_PROGRESS if cluster.holds("Reconciling") else CURRENT
         )
+
+    def is_done(self) -> bool:
+        """Return whether the verdict is Current, or waits only for a site's password."""
+        is_waiting = self.verdict() == IN_PROGRESS and self.cluster.layout.standby
+        if is_waiting and self.cluster.condition("Reconciling")["message"] == USER_PENDING:
+            return self.cluster.kubernetes.status["observedGeneration"] == self.cluster.meta.generation
+        return self.verdict() == CURRENT
 
     def summary(self) -> str:
         reason = f" ({self.cluster.condition('Stalled')['reason']})" if self.verdict() == FAILED else ""
