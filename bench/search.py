@@ -26,12 +26,13 @@ from bench.support.report import (
     row_of,
 )
 from bench.support.search import overload, selective, text, vectors
-from bench.support.search.node import running
+from bench.support.search.node import Node, running
 from bench.support.search.rows import Row, table
 from bench.support.servers import commands
 
-PARTS: Final = ("text", "shards", "overload", "vectors", "selective")
+PARTS: Final = ("text", "restarts", "shards", "overload", "vectors", "selective")
 TEXT_TITLE: Final = "Large search results"
+RESTARTS_TITLE: Final = "Search restarts"
 LOAD_TITLE: Final = "Search on shards and under load"
 VECTORS_TITLE: Final = "Vector restarts and memory"
 
@@ -67,21 +68,27 @@ def measure(name: str, start: list[str], options: argparse.Namespace) -> None:
             tables.setdefault(title, []).append(row._replace(work=prefix + row.work))
             print(row_of(tables[title][-1].cells()), flush=True)
 
-    if {"text", "shards", "overload"} & {*parts}:
+    def compare(node: Node, count: int) -> None:
+        with text.filled_peer(count) as peer:
+            if "text" in parts:
+                record(TEXT_TITLE, f"{count:,} documents: ", text.beside_peers(node, peer, count))
+            if "restarts" in parts:
+                record(RESTARTS_TITLE, f"{count:,} documents: ", text.restarts(node, peer))
+
+    has_peer = bool({"text", "restarts"} & {*parts})
+    if has_peer or {"shards", "overload"} & {*parts}:
         with running(start) as node:
             text.fill(node, small)
-            if "text" in parts:
-                record(TEXT_TITLE, f"{small:,} documents: ", text.beside_peers(node, small))
+            if has_peer:
+                compare(node, small)
             if "shards" in parts:
                 record(LOAD_TITLE, "", text.on_shards(start, node, small))
             if "overload" in parts:
                 record(LOAD_TITLE, "", overload.measure(node))
-    if "text" in parts:
+    if has_peer:
         with running(start) as node:
             text.fill(node, options.documents)
-            record(
-                TEXT_TITLE, f"{options.documents:,} documents: ", text.beside_peers(node, options.documents)
-            )
+            compare(node, options.documents)
     if "vectors" in parts:
         record(VECTORS_TITLE, "", vectors.measure(start, options.vectors))
     for title, rows in tables.items():

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import subprocess
 from collections.abc import Iterator, Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from random import Random
 from statistics import median
@@ -29,6 +29,7 @@ from testbed.processes import until
 TANTIVY: Final = "0.27.0"
 _REDUCERS: Final = ("REDUCE", "COUNT", 0, "REDUCE", "AVG", 1, "@price")
 GROUPING: Final = ("FT.AGGREGATE", "docs", "*", "GROUPBY", 1, "@category", *_REDUCERS)
+RESTART_ROUNDS: Final = 3
 SHARDS: Final = 3
 SHARDED_QUERIES: Final = 100
 
@@ -43,7 +44,17 @@ def fill(node: Node, count: int) -> None:
     node.settle()
 
 
-def beside_peers(ours: Node, count: int) -> Iterator[Row]:
+@contextmanager
+def filled_peer(count: int) -> Iterator[Node]:
+    with running_redisearch() as peer:
+        peer.ask("FT.CREATE", "docs", *corpus.SCHEMA)
+        peer.load(
+            [b"FT.ADD", b"docs", key, b"1", b"FIELDS", *fields] for key, fields in corpus.documents(count)
+        )
+        yield peer
+
+
+def beside_peers(ours: Node, peer: Node, count: int) -> Iterator[Row]:
     """Compare a filled server with the peers."""
     words, phrases = corpus.common_terms()
     work: dict[str, Sequence[Command]] = {
@@ -54,21 +65,21 @@ def beside_peers(ours: Node, count: int) -> Iterator[Row]:
         "A common phrase": [search(f'"{phrase}"') for phrase in phrases],
         "`SORTBY` a sortable tag": [search("*", "SORTBY", "category", order) for order in ("ASC", "DESC")],
     }
-    with running_redisearch() as peer:
-        peer.ask("FT.CREATE", "docs", *corpus.SCHEMA)
-        peer.load(
-            [b"FT.ADD", b"docs", key, b"1", b"FIELDS", *fields] for key, fields in corpus.documents(count)
-        )
-        for name, queries in work.items():
-            matches = median([ours.ask(*query)[0] for query in queries]) if queries[0] != GROUPING else count
-            own_ms, peer_ms = alternating_ms([(ours, queries), (peer, queries)])
-            yield Row(f"{name}, {matches:,.0f} matches", own_ms, peer_ms, "ms", REDISEARCH, has_peer=True)
-        yield from _beside_tantivy(ours, count, words)
-        query = search(words[0], "WITHSCORES")
-        before = ours.ask(*query)
-        own_s, peer_s = ours.restart_s(query), peer.restart_s(query)
-        yield Row("Restart until text queries work", own_s, peer_s, "s", REDISEARCH, has_peer=True)
-        assert ours.ask(*query) == before
+    for name, queries in work.items():
+        matches = median([ours.ask(*query)[0] for query in queries]) if queries[0] != GROUPING else count
+        own_ms, peer_ms = alternating_ms([(ours, queries), (peer, queries)])
+        yield Row(f"{name}, {matches:,.0f} matches", own_ms, peer_ms, "ms", REDISEARCH, has_peer=True)
+    yield from _beside_tantivy(ours, count, words)
+
+
+def restarts(ours: Node, peer: Node) -> Iterator[Row]:
+    """Restart both servers in turns."""
+    query = search(corpus.common_terms()[0][0], "WITHSCORES")
+    before = ours.ask(*query)
+    rounds = [(ours.restart_s(query), peer.restart_s(query)) for _ in range(RESTART_ROUNDS)]
+    assert ours.ask(*query) == before
+    own_s, peer_s = map(median, zip(*rounds, strict=True))
+    yield Row("Restart until text queries work", own_s, peer_s, "s", REDISEARCH, has_peer=True)
 
 
 def _beside_tantivy(ours: Node, count: int, words: list[str]) -> Iterator[Row]:
