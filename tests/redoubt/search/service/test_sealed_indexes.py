@@ -182,6 +182,14 @@ def test_the_commands_after_an_aof_base_are_indexed(read, monkeypatch, tail, is_
     assert read == {b"item:1", b"item:2", b"item:new"} if is_trusted else len(read) > COUNT / 2
 
 
+def test_a_save_covers_the_writes_that_are_not_indexed_yet(read):
+    client = filled(Harness())
+    client.pipeline("DEL item:1", "HSET item:2 price 4", "HSET item:new price 4", "SAVE")
+    expected = answers(client)
+    read.clear()
+    assert (answers(restarted(client)), read) == (expected, {b"item:1", b"item:2", b"item:new"})
+
+
 def test_a_write_before_the_index_is_created_is_indexed():
     client = filled(Harness())
     client.run("SAVE")
