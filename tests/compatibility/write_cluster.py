@@ -12,6 +12,7 @@ import json
 import tempfile
 import time
 from collections.abc import Callable
+from hashlib import sha256
 from pathlib import Path
 from typing import Any
 
@@ -104,9 +105,17 @@ def write(folder: Path, name: str, seen: Json) -> None:
     states = {pod: bool(found) for pod, found in seen["answers"].items()}
     print(name, seen["objects"][CLUSTER]["status"].get("message"), states, flush=True)
     text = f'{{"objects": {laid_out(seen["objects"])},\n"answers": {laid_out(seen["answers"])}}}\n'
-    stored = next(one["data"]["password"] for path, one in seen["objects"].items() if "/secrets/" in path)
-    text = text.replace(stored, base64.b64encode(PASSWORD).decode())
-    text = text.replace(base64.b64decode(stored).decode(), PASSWORD.decode())
+    secrets = [one["data"] for path, one in seen["objects"].items() if "/secrets/" in path]
+    password = base64.b64decode(secrets[0]["password"])
+    for stored in (value for data in secrets for value in data.values()):
+        replaced = base64.b64decode(stored).replace(password, PASSWORD)
+        text = text.replace(stored, base64.b64encode(replaced).decode())
+    text = text.replace(password.decode(), PASSWORD.decode())
+    if "member-keys" in text:  # The key derives from the password.
+        from redoubt_operator.model.identity import key_id
+
+        uid = seen["objects"][CLUSTER]["metadata"]["uid"]
+        text = text.replace(*(key_id(uid, sha256(one).hexdigest()) for one in (password, PASSWORD)))
     (folder / f"{name}.json").write_text(text, encoding="ascii")
 
 
@@ -120,6 +129,8 @@ def main() -> None:
     """Make a cluster, serve, grow by a shard."""
     folder = place("cluster")
     with tempfile.TemporaryDirectory() as state, DevCluster(nodes=3, state=state) as cluster:
+        # The operator of the test reads no Nodes, and would regroup members that were grouped by zone.
+        cluster.kubectl("label", "nodes", "--all", "topology.kubernetes.io/zone-")
         deployment = Deployment(cluster)
         deployment.install_operator()
         deployment.apply(**SPEC)
