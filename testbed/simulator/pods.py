@@ -12,7 +12,6 @@ The model has its own random numbers, so it does not shift the choices of the ne
 
 from __future__ import annotations
 
-from collections import Counter
 from functools import cache, partial
 from random import Random
 from typing import Final
@@ -30,7 +29,6 @@ from redoubt.node import Node
 from redoubt.replication.peer import WINDOW_BYTES
 from redoubt.resp.replies import encode_command
 from redoubt.state.server import Session
-from redoubt.state.wait_reasons import REASONS
 from redoubt_operator.resource.directives import directives, sized_directives
 from testbed.pods.profile import sample_spec
 from testbed.simulator.hosts import End, Host
@@ -101,15 +99,9 @@ class PodWorld(World):
         self.bursts = 0
         self.costs = Random(f"costs {seed}")
         self.steps_clocks = steps_clocks
-        self._nodes: list[Node] = []
         self._backed_up: dict[End, Link] = {}
         for row in all_rows():  # The call counts are global, and decide when the dispatcher reads the clock.
             row.reset_statistics()
-
-    def waits(self) -> Counter[str]:
-        """Count each reason once for which any client has waited."""
-        times = [node.state.holds.times for node in self._nodes]
-        return Counter(one.name for one in REASONS if any(own[one.index].total_ms(0) for own in times))
 
     def default_directives(self) -> dict[str, str]:
         return pod_directives() if self.is_full else {}
@@ -121,7 +113,6 @@ class PodWorld(World):
         process = self.create_process(host)
         node = Node(config, random, host.clock.read(self.now_ms), process.clock_us)
         node.state.process = process
-        self._nodes.append(node)
         if self.is_full:
             self._plan_gaps(host, node)
         if self.steps_clocks:

@@ -79,13 +79,20 @@ class Socket:
         self.world.send(self.end, bytes(data))
 
     def recv(self, size_max: int) -> bytes:
-        end = self.end
-        try:
-            self.world.run_until(lambda: bool(end.inbox) or end.is_closed, round(self.timeout_s * 1000))
-        except NotInTime:
-            raise TimeoutError("timed out") from None
-        data, end.inbox = end.inbox[:size_max], end.inbox[size_max:]
+        if not self.is_readable(self.timeout_s):
+            raise TimeoutError("timed out")
+        data, self.end.inbox = self.end.inbox[:size_max], self.end.inbox[size_max:]
         return data
+
+    def is_readable(self, wait_s: float) -> bool:
+        try:
+            self.world.run_until(self.has_input, round(wait_s * 1000))
+        except NotInTime:
+            return False
+        return True
+
+    def has_input(self) -> bool:
+        return bool(self.end.inbox) or self.end.is_closed
 
     def close(self) -> None:
         self.world.hang_up(self.end)

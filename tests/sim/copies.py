@@ -9,7 +9,6 @@ The audit trusts nothing that the product reports. It searches every process and
   is true if an operator has had time to see that the write was not replicated.
 - `no-loss-is-invented`: DataLost is false at every site that has never lacked an acknowledged write, unless a
   person has waived the proof of a synchronous shard there. Nobody can then rule out a loss.
-- `linked-means-complete`: a standby that reports a link without lag serves the same writes as the primary.
 """
 
 from __future__ import annotations
@@ -17,7 +16,6 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import replace
 from itertools import product
 from typing import Any
 
@@ -28,6 +26,7 @@ from redoubt_operator.model.names import (
     ANNOTATION_FORCE_PROMOTION,
     ANNOTATION_RESYNC,
 )
+from tests.sim.kubectl import commands_in, disk_of, run_kubectl
 from tests.sim.kubernetes import Placed
 from tests.sim.managed_sites import TAGS, ManagedSite, Pair
 
@@ -36,7 +35,6 @@ PATIENCE_MS = 12_000
 WINDOW_MS = 6_000  # Two node timeouts.
 # A key is too short for the compression of RDB files.
 KEY = re.compile(rb"\{\w+\}w\d+;")
-COMMAND = re.compile(r"`kubectl ([^`]+)`")
 
 
 class Audited(Pair):
@@ -81,12 +79,6 @@ class Audited(Pair):
         self.surviving |= written
         return written
 
-    def write_volatile(self) -> None:
-        """Write keys that expire during the next fault, which is no loss."""
-        for address, tag in product(self.primary.masters(), TAGS[::3]):
-            self.client.ask(address, "SET", f"{{{tag}}}session", 1, "PX", 700, limit_ms=50)
-        self.write()  # If a fault loses these keys, it also loses an audited key.
-
     def in_memory(self, state: Any) -> set[bytes]:
         return {key for key in self.acknowledged if state.keyspaces[0].lookup(key, 0) is not None}
 
@@ -118,7 +110,8 @@ class Audited(Pair):
         for site in self.sites.values():
             for row in site.kubernetes.status.get("keptCopies", ()):
                 if "writes" in row and "claim" not in row and len(site.masters()) == site.fields["shards"]:
-                    own = on_disk(_disk_of(site, row), row["file"]) & self.surviving - self.served(site)
+                    kept = on_disk(disk_of(site.kubernetes, row), row["file"])
+                    own = kept & self.surviving - self.served(site)
                     times = [self._written_ms[key] for key in own]
                     if times and max(times) - min(times) <= WINDOW_MS:
                         self.surviving -= own
@@ -152,7 +145,7 @@ class Audited(Pair):
         hidden = lost & self.surviving
         for site in self.sites.values():
             for row in site.kubernetes.status.get("keptCopies", ()):
-                hidden -= on_disk(_disk_of(site, row), row.get("file", ""))
+                hidden -= on_disk(disk_of(site.kubernetes, row), row.get("file", ""))
         return f"no status names the copy of {sorted(hidden)}" if hidden else ""
 
     def check_reported(self) -> None:
@@ -164,14 +157,6 @@ class Audited(Pair):
                 is_accepted = "lastDataLossOverride" in site.kubernetes.status
                 is_right = lost["status"] == "False" or site.name in self._have_lacked or is_accepted
                 assert is_right, f"no-loss-is-invented: {site.name}: {lost['message']}"
-
-    def check_linked(self) -> None:
-        def is_wrong(site: ManagedSite) -> bool:
-            is_linked = site.condition("SitesLinked")[0] == "True" and site.sites.get("lagSeconds") == 0
-            return is_linked and not self.served(self.primary) <= self.served(site)
-
-        is_right = self.reaches(lambda: not any(map(is_wrong, self.standbys())), PATIENCE_MS)
-        assert is_right, "linked-means-complete: a standby lacks writes"
 
     # Time.
 
@@ -284,45 +269,17 @@ class Audited(Pair):
                 if ANNOTATION_ACCEPT_DATA_LOSS in hint and not is_patient:
                     token = self.world.now_ms // 2_000
                     site.annotate(ANNOTATION_ACCEPT_DATA_LOSS, f"{blocker['shard']} {token}")
-                for command in COMMAND.findall(hint):
-                    if command.startswith("taint") or "Warning" not in hint:
+            for command, has_warning in commands_in(site.kubernetes.status.get("blockers", ())):
+                if not has_warning:
+                    self._kubectl(site, command)
+                elif is_stalled or not is_patient:
+                    with self.excused("a person accepts a warning"):
                         self._kubectl(site, command)
-                    elif is_stalled or not is_patient:
-                        with self.excused("a person accepts a warning"):
-                            self._kubectl(site, command)
 
     def _kubectl(self, site: ManagedSite, command: str) -> None:
-        kubernetes = site.kubernetes
-        match command.split():
-            case ["taint", "node", node, _]:
-                for one in list(kubernetes.nodes.values()):
-                    if not one.is_ready and node in (one.name, "NODE"):
-                        kubernetes.taint(one.name)
-            case ["delete", "pod", name, *_] if name in kubernetes.pods:
-                if (node := kubernetes.nodes.get(kubernetes.pods[name].pod.node)) and not node.is_ready:
-                    kubernetes.taint(node.name)  # No kubelet would confirm the deletion.
-                kubernetes.delete(name, 0)
-            case ["delete", "pvc", name] if name in kubernetes.volumes:
-                kubernetes.delete_claim(name)
-            case ["label", "pvc", name, _] if name in kubernetes.volumes:
-                claim, disk = kubernetes.volumes[name]
-                kubernetes.volumes[name] = (replace(claim, is_retired=True), disk)
-            case ["exec", name, "--", "rm", *paths] if name in kubernetes.pods:
-                disk = kubernetes.pods[name].disk
-                for path in [one for one in disk if f"/data/{one.rpartition('/')[2]}" in paths]:
-                    del disk[path]
-            case _:
-                return
-        self.tell(f"{site.name}: kubectl {command}")
-        kubernetes.changes += 1
+        if run_kubectl(site.kubernetes, command):
+            self.tell(f"{site.name}: kubectl {command}")
 
 
 def on_disk(disk: dict[str, bytes], file: str = "") -> set[bytes]:
     return {key for path, data in disk.items() if file in path for key in KEY.findall(data)}
-
-
-def _disk_of(site: ManagedSite, row: dict[str, str]) -> dict[str, bytes]:
-    kubernetes = site.kubernetes
-    if row.get("claim") in kubernetes.volumes:
-        return kubernetes.volumes[row["claim"]][1]
-    return kubernetes.pods[row["pod"]].disk if row.get("pod") in kubernetes.pods else {}

@@ -14,6 +14,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from itertools import filterfalse
+
 from redoubt.cluster.cluster import Cluster
 from redoubt.cluster.slots import mask_of
 from redoubt.command_table.gates import GATE_AWAITING
@@ -52,6 +55,7 @@ class Invariants:
         self._seen: dict[str, Seen] = {}
         self._watches_writers = False
         self.prefix = ""  # Only the addresses with this prefix belong to the cluster.
+        self.is_retired: Callable[[dict[str, bytes]], bool] = lambda disk: False  # No Pod mounts such a disk.
 
     def watch_writers(self) -> None:
         """Also check for slots with two writers. Use this only if no fault leaves an old master frozen."""
@@ -134,7 +138,7 @@ class Invariants:
 
     def _may_return(self, node_id: str) -> bool:
         """Return whether a node runs or could start from a disk. Otherwise its epochs no longer count."""
-        for disk in self.world.disks:
+        for disk in filterfalse(self.is_retired, self.world.disks):
             for path, data in disk.items():
                 if path.endswith("nodes.conf") and any(
                     line.startswith(node_id.encode()) and b"myself" in line for line in data.splitlines()

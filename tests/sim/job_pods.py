@@ -29,12 +29,21 @@ def run_job_pod(pod: dict[str, Any], world: World, claims: Path) -> None:
     ]
     store, report = claims / volumes[0]["claimName"], claims / "report"
     store.mkdir(exist_ok=True)
+    words = [str(store) if one == CLAIM_PATH else one for one in local_arguments(pod, report)]
+    with tools_in(world, CONTROL_PLANE), redirect_stdout(StringIO()), redirect_stderr(StringIO()):
+        note_exit(pod, program.run(words, {}), report)
+
+
+def local_arguments(pod: dict[str, Any], report: Path) -> list[str]:
+    """Return the arguments for a run in this process, which writes its termination message to `report`."""
     report.write_text("")
-    words = [{CLAIM_PATH: str(store), REPORT_PATH: str(report)}.get(one, one) for one in arguments_of(pod)]
+    words = [str(report) if one == REPORT_PATH else one for one in arguments_of(pod)]
     for option in OMITTED_OPTIONS:
         if option in words:
             del words[words.index(option) : words.index(option) + 2]
-    with tools_in(world, CONTROL_PLANE), redirect_stdout(StringIO()), redirect_stderr(StringIO()):
-        exit_code = program.run(words, {})
+    return words
+
+
+def note_exit(pod: dict[str, Any], exit_code: int, report: Path) -> None:
     ended = {"exitCode": exit_code, "message": report.read_text()}
     pod["status"] = {"containerStatuses": [{"name": BACKUP_CONTAINER, "state": {"terminated": ended}}]}

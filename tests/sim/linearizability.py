@@ -117,10 +117,11 @@ class Recorder:
             return
         reply, role = self._replies
         self._running = None
-        if running.token or role[0] == b"master":
+        is_master = isinstance(role, list) and role[0] == b"master"
+        if running.token or is_master:
             running.reply = reply if isinstance(reply, (int, bytes, ErrorReply)) else b""
             running.ended_ms = self.world.now_ms
-        if isinstance(reply, ErrorReply) or role[0] != b"master":
+        if isinstance(reply, ErrorReply) or not is_master:
             self.world.hang_up(end)
 
 

@@ -67,12 +67,6 @@ class SiteCluster(Shards):
             for one in clusters
         )
 
-    def has_primary_process(self) -> bool:
-        return any(
-            self.is_running(one) and not self.cluster(one).state.replication.is_standby
-            for one in self.addresses()
-        )
-
     def owner_of(self, slot: int) -> int:
         """Return the shard with the newest claim to a slot, or -1."""
         claims = [

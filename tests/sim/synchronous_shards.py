@@ -6,8 +6,9 @@ import itertools
 
 from redoubt.resp.replies import Reply
 from testbed.simulator.world import CLIENT_PORT, World
-from tests.sim.shards import Shards
+from tests.sim.shards import Shards, tag_in
 
+KEY = tag_in(0, 1000).encode()
 FSYNC = {"synchronous_fsync": "yes", "appendonly": "yes", "appendfsync": "always"}
 DEGRADE = {"synchronous_when_unavailable": "degrade"}
 # Each order claims a much higher epoch than the last one, so that only the proof can refuse it. A constant

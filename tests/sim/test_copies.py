@@ -1,19 +1,22 @@
-"""The newest copy survives, one case at a time. `copy_schedules.py` combines the faults at random."""
+"""The newest copy survives, one case at a time. `life/` combines the faults at random."""
 
 import pytest
 
 from redoubt.replication import diverged
 from redoubt.replication.history import STREAMS_MAX
+from redoubt.sites.full_sync import SLOT_WAIT_MS
 from redoubt_operator.plan import planner
 from testbed.simulator.world import World
 from tests.marks import SLOW_MODULE
 from tests.sim.copies import Audited, on_disk
-from tests.sim.copy_schedules import NOTICE_MS, UNEQUAL_MS, Schedule
 from tests.sim.operator_model import OperatorModel
-from tests.sim.seeds import seeds
 
 pytestmark = SLOW_MODULE
 
+# A master notices a silent replica, and the modelled operator reconciles, within this time.
+NOTICE_MS = 9_000
+# Longer than any wait of a standby for one of its shards.
+UNEQUAL_MS = SLOT_WAIT_MS + NOTICE_MS
 AOF = {"persistence": {"mode": "aof"}, "storage": {"size": "1Gi", "reclaim": "Delete"}}
 RDB = {**AOF, "persistence": {"mode": "rdb"}}
 # Only a cache promotes a stale replica although its master returns with newer data.
@@ -53,11 +56,6 @@ def split_and_force(stage, site):
     stage.witnessed |= stage.write()
     assert stage.force(site)["result"] == "Done"
     stage.name_primary(site)
-
-
-@pytest.mark.parametrize("seed", seeds(20, 4))
-def test_random_schedules_keep_the_newest_copy(seed):
-    Schedule(seed).run()
 
 
 @pytest.mark.parametrize(

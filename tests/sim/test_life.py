@@ -6,19 +6,22 @@
 from __future__ import annotations
 
 from itertools import combinations, product
+from pathlib import Path
 
 import pytest
 
 from redoubt.resp.replies import encode_command
+from redoubt.state.server import ServerState
 from testbed.simulator.sockets import SocketWorld
 from testbed.simulator.timed import POINTS
 from tests.marks import SLOW_MODULE
 from tests.sim.life import runs
 from tests.sim.life.audit import tokens_in
-from tests.sim.life.broken_rules import CHANGE_RULES, ROOT, RULES, BrokenRule
+from tests.sim.life.broken_rules import ALL_RULES, ROOT, BrokenRule
 from tests.sim.life.clients import Clients
 from tests.sim.life.cluster import Cluster
 from tests.sim.life.layout import Layout, layout_of
+from tests.sim.life.life import Life
 from tests.sim.life.model import SHAPES, Journal, Write
 from tests.sim.life.runs import (
     CHANGE_SEED_MIN,
@@ -26,6 +29,7 @@ from tests.sim.life.runs import (
     RESHARDING_FAULTS,
     RESHARDING_SEED_MIN,
     SITE_SEED_MIN,
+    WIDE_SEED_MIN,
     Outcome,
     completing_seeds,
     draw,
@@ -34,11 +38,13 @@ from tests.sim.life.runs import (
     undrawn_pairs,
 )
 from tests.sim.life.script import Step, Violation, parse_step
-from tests.sim.life.steps import KINDS
+from tests.sim.life.steps import KINDS, perform
+from tests.sim.life.volumes import SizedWorld
 
 pytestmark = SLOW_MODULE
 PAIR = Layout(topology="Replicated", shards=1)
 LONG_RUN = range(3_000)
+WIDE_SAMPLE = [WIDE_SEED_MIN + one for one in (15, 113, 241, 316, 461, 492, 514)]
 
 
 @pytest.mark.parametrize("seed", [*range(1, 5), *(RESHARDING_SEED_MIN + one for one in (2, 8, 13))])
@@ -51,10 +57,25 @@ def test_a_random_life_with_changes_of_the_spec_passes_all_checks(seed: int) -> 
     assert play(draw(seed)).violation is None
 
 
+@pytest.mark.parametrize("seed", WIDE_SAMPLE)
+def test_a_life_with_an_administrator_several_sites_or_a_migration_passes_all_checks(seed: int) -> None:
+    assert play(draw(seed), uses_porcupine=True).violation is None
+
+
+def test_the_sample_has_every_step_that_only_the_last_family_draws() -> None:
+    earlier = {one.name for seed in range(500) for one in draw(CHANGE_SEED_MIN + seed)}
+    assert KINDS.keys() - earlier - {one.name for seed in WIDE_SAMPLE for one in draw(seed)} == {"observe"}
+
+
+def test_a_migration_repeats_exactly_although_its_tool_has_threads() -> None:
+    steps = draw(WIDE_SAMPLE[0])
+    assert layout_of(steps[0]).source
+    assert play(steps).deliveries == play(steps).deliveries
+
+
 def test_the_long_run_with_changes_draws_every_pair_of_all_steps() -> None:
     seeds = range(CHANGE_SEED_MIN, CHANGE_SEED_MIN + 2_000)
     drawn = [draw(seed) for seed in (*seeds, *completing_seeds(seeds))]
-    assert {one.name for steps in drawn for one in steps[1:]} == KINDS.keys() - {"observe"}
     assert undrawn_pairs(drawn) == []
 
 
@@ -87,7 +108,10 @@ def test_a_pair_with_a_repair_between_its_steps_is_not_drawn() -> None:
 
 
 def test_steps_survive_their_text_form() -> None:
-    for seed in (*range(50), *range(CHANGE_SEED_MIN, CHANGE_SEED_MIN + 50)):
+    for seed in (
+        *range(50),
+        *(first + one for first in (CHANGE_SEED_MIN, WIDE_SEED_MIN) for one in range(50)),
+    ):
         steps = draw(seed)
         assert [parse_step(str(one)) for one in steps] == steps
         assert layout_of(steps[0]).step() == steps[0]
@@ -104,7 +128,7 @@ def test_shrinking_keeps_only_what_the_same_check_needs(monkeypatch: pytest.Monk
     assert list(map(str, fewest)) == ["cluster", "kill scope=shard"]
 
 
-@pytest.mark.parametrize("rule", [*RULES, *CHANGE_RULES], ids=lambda rule: rule.name)
+@pytest.mark.parametrize("rule", ALL_RULES, ids=lambda rule: rule.name)
 def test_a_broken_rule_still_applies_to_the_source(rule: BrokenRule) -> None:
     source = (ROOT / rule.path).read_text()
     assert source.count(rule.old) == 1
@@ -152,6 +176,25 @@ def test_a_killed_server_resets_the_connections_that_it_has_not_accepted() -> No
         world.kill(master)
         world.run(10)
         assert end.is_closed
+
+
+def test_the_steps_of_an_administrator_take_effect(tmp_path: Path) -> None:
+    text = "cluster shards=1 durability=synchronous resharding=on changes=on administrator=on volatile=on"
+    with SizedWorld(0) as world:
+        life = Life(layout_of(parse_step(text)), world, tmp_path)
+        life.start()
+
+        def servers_after(*lines: str) -> list[ServerState]:
+            for line in lines:
+                perform(life, parse_step(line))
+            return [life.cluster.cluster(one).state for one in life.cluster.addresses()]
+
+        assert any(one.statistics.evicted_keys for one in servers_after("evict", "wait for=500ms", "evict"))
+        servers = servers_after("scale shards=2", "await-switch")
+        assert any(one.cluster.migrations.is_source_switching() for one in servers)
+        servers = servers_after("wait for=6s", "unmanage", "misconfigure", "kill", "wait for=2s")
+        assert not any(one.config.await_role for one in servers)
+        assert sorted(one.config.synchronous_replicas for one in servers) == [0, 1, 1, 1]
 
 
 # The model.

@@ -1,4 +1,4 @@
-"""Porcupine checks simulated histories, also with eviction, expiry and the end of the mode."""
+"""Porcupine finds the anomalies of simulated histories, also with eviction and expiry."""
 
 from __future__ import annotations
 
@@ -6,8 +6,6 @@ import pytest
 
 from tests.sim.linearizability import NotLinearizable, Operation
 from tests.sim.porcupine import check_appends, check_volatile
-from tests.sim.seeds import seeds
-from tests.sim.synchronous_schedules import ConfigurationSchedule, Schedule, VolatileSchedule
 
 pytestmark = pytest.mark.process
 
@@ -30,15 +28,3 @@ def test_a_volatile_key_may_vanish_but_not_return() -> None:
     check_volatile(history)
     with pytest.raises(NotLinearizable):
         check_volatile([*history, Operation(b"", 7, 8, b"a")])
-
-
-@pytest.mark.parametrize("kind", [Schedule, ConfigurationSchedule])
-def test_both_checkers_accept_a_schedule(kind: type[Schedule]) -> None:
-    kind(2).run(uses_porcupine=True)
-
-
-@pytest.mark.parametrize("seed", seeds(100, test=2))
-def test_evicted_and_expired_keys_stay_deleted_through_faults(seed: int) -> None:
-    schedule = VolatileSchedule(seed)
-    schedule.run(uses_porcupine=True)
-    assert schedule.evicted and schedule.expired

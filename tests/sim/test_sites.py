@@ -1,4 +1,4 @@
-"""Replication between sites, one behavior at a time. `site_schedules.py` combines them at random."""
+"""Replication between sites, one behavior at a time. `life/group.py` combines them at random."""
 
 from __future__ import annotations
 
@@ -9,13 +9,9 @@ import pytest
 
 from redoubt.resp.replies import OK, ErrorReply
 from redoubt.sites.downstream import Downstream
-from redoubt.sites.site import Site
 from redoubt.sites.slots import SlotFollower
-from redoubt.sites.transitions import Transitions
 from tests.marks import SLOW_MODULE
-from tests.sim.seeds import seeds
 from tests.sim.shards import tag_in
-from tests.sim.site_schedules import Schedule
 from tests.sim.sites import Group, SiteCluster
 
 pytestmark = SLOW_MODULE
@@ -50,36 +46,6 @@ def restart(site: SiteCluster, addresses: list[str]) -> None:
 
 def wait_for_problem(group: Group, site: SiteCluster, reason: str) -> None:
     group.wait(lambda: site.masters() and site.status(site.masters()[0])["problem"] == reason, 20_000, reason)
-
-
-@pytest.mark.parametrize("seed", seeds(200, 2))
-def test_random_schedules_lose_nothing(seed):
-    Schedule(seed).run()
-
-
-@pytest.mark.parametrize(
-    ("owner", "name", "fault", "message"),
-    [
-        (Site, "accepts_writes", lambda self: True, "accept writes at once"),
-        (
-            Transitions,
-            "_is_site_drained",
-            lambda self, now_ms: True,
-            "accept writes at once|lacks|has lost writes",
-        ),
-    ],
-)
-def test_the_schedules_notice_a_broken_rule(monkeypatch, owner, name, fault, message):
-    def run_schedules() -> None:
-        for seed in range(30):
-            schedule = Schedule(seed)
-            schedule.group.join()
-            with monkeypatch.context() as patch:
-                patch.setattr(owner, name, fault)
-                schedule.run()
-
-    with pytest.raises(AssertionError, match=message):
-        run_schedules()
 
 
 def test_a_standby_serves_reads_refuses_writes_and_leaves_expiry_to_the_primary():

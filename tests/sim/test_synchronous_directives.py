@@ -3,20 +3,14 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
-from contextlib import suppress
 
 import pytest
 
 from redoubt.resp.replies import ErrorReply
-from tests.sim.linearizability import NotLinearizable
-from tests.sim.seeds import seeds
-from tests.sim.synchronous_schedules import ConfigurationSchedule
 from tests.sim.synchronous_shards import DEGRADE, FSYNC, SynchronousShards
 from tests.sim.test_synchronous_failover import error_of
 
 OFF = ("CONFIG", "SET", "synchronous-replicas", 0)
-UNBOUND_SEED = 13  # The negative control starts at a seed that fails, to save time.
 
 
 def restart(shards: SynchronousShards, *addresses: str) -> None:
@@ -32,40 +26,6 @@ def restart(shards: SynchronousShards, *addresses: str) -> None:
 
 def has_roster(shards: SynchronousShards, address: str) -> bool:
     return b"synchronous" in shards.host(address).disk["nodes.conf"]
-
-
-@pytest.mark.parametrize("seed", seeds(100, test=6))
-def test_wrong_directives_leave_a_linearizable_history(seed: int) -> None:
-    ConfigurationSchedule(seed).run()
-
-
-class UnboundSchedule(ConfigurationSchedule):
-    """The negative control: a master that crashes without the directive loses its roster."""
-
-    def crash(self, address: str) -> None:
-        address = self.shards.master_of(0) or address
-        host = self.shards.host(address)
-        if self.shards.is_running(address) and self.may_lose_data():
-            self.world.kill(address)
-            if host.config["synchronous-replicas"] == "0":
-                host.disk["nodes.conf"] = re.sub(
-                    rb" redoubt-synchronous\S* \d+", b"", host.disk["nodes.conf"]
-                )
-            self.world.start(address)
-
-    def faults(self) -> list[Callable[[str], None]]:
-        return [self.crash]
-
-    def repair(self) -> None:
-        self.world.run(500)
-        assert self.shards.master_of(0)
-
-
-def test_the_check_fails_if_the_roster_does_not_bind() -> None:
-    with pytest.raises(NotLinearizable):
-        for seed in range(UNBOUND_SEED, UNBOUND_SEED + 200):
-            with suppress(AssertionError):  # such a cluster may also fail to recover
-                UnboundSchedule(seed).run()
 
 
 @pytest.mark.parametrize("is_added_later", [False, True])

@@ -4,16 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.sim.seeds import seeds
-from tests.sim.synchronous_schedules import PowerSchedule
 from tests.sim.synchronous_shards import FSYNC, SynchronousShards
-
-
-@pytest.mark.parametrize("seed", seeds(100, test=2))
-def test_random_power_failures_leave_a_linearizable_history(seed: int) -> None:
-    schedule = PowerSchedule(seed)
-    schedule.run()
-    assert any(isinstance(operation.reply, int) for operation in schedule.history)
 
 
 @pytest.mark.parametrize("is_fsynced", [True, False])

@@ -1,49 +1,19 @@
-"""The promotion rule of synchronous replication: random schedules, negative controls and single stories."""
+"""The promotion rule of synchronous replication, one story at a time."""
 
 from __future__ import annotations
 
-from contextlib import suppress
-
 import pytest
 
-from redoubt.resp.replies import ErrorReply, Reply
+from redoubt.resp.replies import OK, ErrorReply, Reply
 from tests.sim.linearizability import NotLinearizable, Operation, Recorder, check
 from tests.sim.seeds import seeds
-from tests.sim.synchronous_schedules import KEY, Schedule
-from tests.sim.synchronous_shards import DEGRADE, FSYNC, SynchronousShards
+from tests.sim.synchronous_shards import DEGRADE, FSYNC, KEY, SynchronousShards
 from tests.sim.test_voters import name_voters
 
 
 def error_of(reply: Reply) -> str:
     assert isinstance(reply, ErrorReply), reply
     return reply.text.decode()
-
-
-REGRESSIONS = (
-    336,  # the promoted replica has missed its master's claim to an imported slot
-    443,  # a crash interrupts CLUSTER MEET
-    1019,  # a grant goes to a lost host
-    2321,  # a freeze and a partition end together, and the simulator must keep the stream in order
-    5436,  # TAKEOVER arrives before the new master's claim
-    6708,  # a new master's host is lost during the full sync of another member
-    8275,  # the source of a grant is forgotten before the target takes the slot
-)
-
-
-@pytest.mark.parametrize("seed", [*seeds(100, test=6), *REGRESSIONS])
-def test_random_faults_leave_a_linearizable_history(seed: int) -> None:
-    schedule = Schedule(seed)
-    schedule.run()
-    assert any(isinstance(operation.reply, int) for operation in schedule.history)
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("removed", ["is_synchronous", "has_promotion_rule"])
-def test_the_check_fails_without_the_feature_or_its_promotion_rule(removed: str) -> None:
-    with pytest.raises(NotLinearizable):
-        for seed in range(200):
-            with suppress(AssertionError):  # such a cluster may also fail to recover
-                Schedule(seed, **{removed: False}).run()
 
 
 @pytest.mark.parametrize(
@@ -83,6 +53,19 @@ def test_a_refusal_names_the_missing_members_and_only_the_override_loses_the_wri
     shards.must(stale, "REDOUBT", "ACCEPT-DATA-LOSS")
     shards.must(stale, "CLUSTER", "FAILOVER", "TAKEOVER")
     assert shards.client.ask(stale, "DBSIZE") == 0
+
+
+def test_a_takeover_waits_for_the_claim_of_the_new_master() -> None:
+    """Otherwise the replica would become a master without slots."""
+    shards = SynchronousShards(0, 1, 1, await_role="no")
+    [replica] = shards.replicas_of(0)
+    shards.isolate(replica)
+    topology = shards.cluster(replica).topology
+    topology.set_owners(topology.myself.master.slots, None)
+    assert "does not know its new master's slots" in error_of(shards.promote(replica))
+    shards.world.heal()
+    shards.world.run_until(topology.owned_by_shard, 5_000)
+    assert shards.promote(replica) == OK
 
 
 def only_one_replica_is_intact() -> tuple[SynchronousShards, str, str]:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from redoubt.cluster.migration.target import GRANT_MS_MAX
 from redoubt.cluster.slots import key_slot
-from tests.sim.synchronous_schedules import KEY
-from tests.sim.synchronous_shards import FSYNC, SynchronousShards
+from tests.sim.synchronous_shards import FSYNC, KEY, SynchronousShards
 
 SLOT = key_slot(KEY)
 LIMIT_MS = 15_000
@@ -52,6 +52,20 @@ def test_the_source_takes_the_slot_back_if_the_grant_goes_to_a_lost_host() -> No
     shards.world.run_until(lambda: bool(shards.cluster(shards.source).topology.grants), LIMIT_MS)
     shards.lose_host(1, shards.target)
     shards.assert_served_by(0)
+
+
+def test_the_target_takes_the_slot_although_the_source_of_the_grant_is_forgotten() -> None:
+    shards = Migration(replicas=2)
+    shards.run_until_taking(shards.target)
+    shards.world.freeze(shards.target)
+    source_id = shards.lose_host(0, shards.source)
+    topology = shards.cluster(shards.target).topology
+    topology.remove(topology.find(source_id))  # as CLUSTER FORGET does
+    topology.forget(source_id, shards.world.now_ms + LIMIT_MS)
+    shards.world.run(GRANT_MS_MAX + 100)
+    shards.world.thaw(shards.target)
+    shards.world.run_until(lambda: bool(topology.myself.slots >> SLOT & 1), LIMIT_MS)
+    assert shards.client.ask(shards.target, "GET", KEY) == b"kept"
 
 
 def test_a_sweep_that_begins_between_the_grant_and_the_taking_leaves_the_keys_alone() -> None:

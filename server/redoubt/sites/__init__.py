@@ -10,5 +10,5 @@ Read `messages.py` first for the model, and then `service.py`, which composes th
     directory     the reports that the masters of one site exchange
     probes        looks for a newer term at the other sites
 
-docs/decisions/0045 has the safety argument, and `tests/sim/site_schedules.py` checks it.
+docs/decisions/0045 has the safety argument, and `tests/sim/life/group.py` checks it.
 """

@@ -19,7 +19,7 @@ from itertools import count, islice
 from pathlib import Path
 
 from testbed.simulator.hash_seed import pin_hash_seed
-from tests.sim.life.runs import completing_seeds, draw, play, shrink, undrawn_pairs
+from tests.sim.life.runs import WIDE_SEED_MIN, completing_seeds, draw, play, shrink, undrawn_pairs
 from tests.sim.life.steps import KINDS
 from tests.sim.life.transcripts import replay, transcript_of
 
@@ -40,6 +40,8 @@ def main() -> None:
         metavar="STEP",
         help="Skip seeds without any of these steps.",
     )
+    fields = ("administrator", "copies", "sites", "source")
+    add("--layout", choices=fields, help="Skip seeds whose step `cluster` lacks this argument.")
     add("--all-pairs", action="store_true", help="Add later seeds until every pair of steps is drawn.")
     add("--no-shrink", action="store_true", help="Print only one line for each failed seed.")
     add("--stop", action="store_true", help="Stop at the first failure.")
@@ -48,6 +50,8 @@ def main() -> None:
     add("--rewrite", action="store_true", help="Replace the expected output in the files of --play.")
     add("--log", action="store_true", help="Print the steps, the operator's actions and the servers' logs.")
     options = parser.parse_args()
+    if options.layout and options.first < WIDE_SEED_MIN:
+        parser.error(f"--layout needs --first {WIDE_SEED_MIN} or higher")
     if options.log:
         logging.basicConfig(level=logging.INFO, handlers=[logging.NullHandler()])
     else:
@@ -75,7 +79,9 @@ def _play_files(options: argparse.Namespace) -> int:
 
 def _seeds(options: argparse.Namespace) -> Iterator[int]:
     for seed in count(options.first):
-        if not options.names or any(one.name in options.names for one in draw(seed)):
+        steps = draw(seed)
+        has_step = not options.names or any(one.name in options.names for one in steps)
+        if has_step and (not options.layout or options.layout in steps[0].arguments):
             yield seed
 
 

@@ -169,7 +169,7 @@ class Audit:
     def _may_destroy(self) -> bool:
         """Return whether the current disturbances can destroy the last copy of a write in this spec."""
         layout, causes = self.cluster.layout, self.disturbances.unsettled()
-        if layout.volumes == "none" or (layout.volumes == "local" and self.cluster.removed):
+        if layout.volumes == "none" or self.cluster.may_lose_volumes():
             return True
         if layout.persistence == "none":
             return True

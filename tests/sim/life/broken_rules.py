@@ -19,7 +19,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from tests.sim.life.runs import CHANGE_SEED_MIN
+from tests.sim.life.runs import CHANGE_SEED_MIN, WIDE_SEED_MIN
 
 ROOT: Final = Path(__file__).parents[3]
 CAUGHT_MIN: Final = 27
@@ -29,6 +29,8 @@ GATE: Final = "server/redoubt/cluster/failover/write_gate.py"
 LEASE: Final = "server/redoubt/cluster/failover/witness_lease.py"
 CLUSTER: Final = "server/redoubt/cluster/"
 REPLICATION: Final = "server/redoubt/replication/"
+SYNCHRONOUS: Final = CLUSTER + "synchronous/"
+SITES: Final = "server/redoubt/sites/"
 PLAN: Final = "operator/redoubt_operator/plan/"
 PLANNER: Final = PLAN + "failover/"
 
@@ -257,7 +259,7 @@ CHANGE_RULES: Final = (
     BrokenRule(
         "a-small-member-stays",
         PLAN + "rollout/small_members.py",
-        "if admission is None or",
+        "if not isinstance(admission, Admission) or",
         "if True or",
         seed=3_000_031,
     ),
@@ -284,21 +286,96 @@ CHANGE_RULES: Final = (
     ),
 )
 
+# The seeds with an administrator, an audit of the copies or a migration must catch all of these.
+WIDE_RULES: Final = (
+    BrokenRule(
+        "one-member-is-a-proof",
+        SYNCHRONOUS + "proof.py",
+        "len(covered) >= len(group.members) - group.needed",
+        "len(covered) >= 1",
+        seed=4_000_252,
+    ),
+    BrokenRule(
+        "the-roster-does-not-bind",
+        SYNCHRONOUS + "takeover.py",
+        "self.state.replication.synchronous.settings().replicas or",
+        "self.state.config.synchronous_replicas or",
+        seed=4_000_521,
+    ),
+    BrokenRule(
+        "fsynced-files-are-no-proof",
+        SYNCHRONOUS + "member.py",
+        "(is_fsynced or record",
+        "(record",
+        seed=4_000_010,
+    ),
+    BrokenRule(
+        "reads-need-no-lease",
+        REPLICATION + "commits.py",
+        "if self._lease.is_valid() else",
+        "if True else",
+        seed=4_000_229,
+    ),
+    BrokenRule(
+        "a-switchover-needs-no-seal",
+        SITES + "transitions.py",
+        "return covered == ALL_SLOTS\n",
+        "return True\n",
+        seed=4_000_160,
+    ),
+    BrokenRule(
+        "a-standby-passes-the-replicas",
+        SITES + "downstream.py",
+        "if site.cluster.gate.is_confirmed_since(",
+        "if True or site.cluster.gate.is_confirmed_since(",
+        seed=4_000_208,
+    ),
+    BrokenRule(
+        "an-old-primary-saves-no-file",
+        SITES + "full_sync.py",
+        "if verdict is Verdict.CONTAINS or self._has",
+        "if True or self._has",
+        seed=4_000_059,
+    ),
+    BrokenRule(
+        "a-deletion-needs-no-proof",
+        PLAN + "copies/guard.py",
+        "if not isinstance(action, DeleteClaim",
+        "if True or not isinstance(action, DeleteClaim",
+        seed=4_000_434,
+    ),
+    BrokenRule(
+        "a-kept-volume-is-unnamed",
+        PLAN + "copies/report.py",
+        "(*_volumes(spec, shard), *_files(view, shard))",
+        "_files(view, shard)",
+        seed=4_000_434,
+    ),
+    BrokenRule(
+        "the-source-stays-open",
+        "server/redoubt/follow/write_fence.py",
+        "if not self._before:",
+        "if False:",
+        seed=4_000_002,
+    ),
+)
+ALL_RULES: Final = (*RULES, *CHANGE_RULES, *WIDE_RULES)
+
 
 def main() -> None:
     parser = argparse.ArgumentParser(description="Count the broken rules that the simulation catches.")
     parser.add_argument("names", nargs="*", metavar="NAME", help="Break only these rules.")
     parser.add_argument("--seeds", type=int, default=300, help="Number of seeds to try for each rule.")
     options = parser.parse_args()
-    rules = [one for one in (*RULES, *CHANGE_RULES) if one.name in options.names or not options.names]
+    rules = [one for one in ALL_RULES if one.name in options.names or not options.names]
     survivors = []
     for rule in rules:
-        first = CHANGE_SEED_MIN if rule in CHANGE_RULES else 0
+        first = WIDE_SEED_MIN if rule in WIDE_RULES else CHANGE_SEED_MIN if rule in CHANGE_RULES else 0
         verdict = first_failure(rule, [rule.seed, *range(first, first + options.seeds)])
         survivors += [] if verdict else [rule]
         print(f"{rule.name}: {verdict or 'SURVIVED'}", flush=True)
     print(f"The simulation catches {len(rules) - len(survivors)} of {len(rules)} broken rules.")
-    has_failed = len(survivors) > len(RULES) - CAUGHT_MIN or any(one in CHANGE_RULES for one in survivors)
+    has_failed = len(survivors) > len(RULES) - CAUGHT_MIN or any(one not in RULES for one in survivors)
     raise SystemExit(int(has_failed))
 
 

@@ -60,7 +60,8 @@ def recreate(life: Life, step: Step) -> None:
     """
     cluster = life.cluster
     has_report = cluster.holds("DataLost") or cluster.holds("CopiesKept")
-    if life.verdicts.faults() or has_report or not cluster.layout.can_hibernate:
+    is_retained = cluster.layout.can_hibernate and cluster.layout.reclaim != "Delete"
+    if life.verdicts.faults() or has_report or not is_retained:
         return
     pods = cluster.kubernetes.pods.values()
     machines, victims = {one.pod.node for one in pods}, {one.address for one in pods}

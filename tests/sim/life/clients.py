@@ -79,19 +79,24 @@ class Connection:
 
 
 class Clients:
-    """The workload of one cluster."""
+    """The workload of one cluster, which writes to the `journals` of another site if those are given."""
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: Cluster, journals: list[Journal] | None = None) -> None:
         self.cluster, self.world = cluster, cluster.world
         # Receives each closed connection and each unexpected error.
         self.on_failure: Callable[[str], None] = lambda what: None
-        self.random = Random(f"clients {cluster.layout.seed}")
+        self.random = Random(f"clients {cluster.layout.seed}" + "+" * cluster.layout.site)
         count = MOVING_JOURNALS if cluster.layout.reshards else cluster.shards
         width = SLOTS // count
-        self.journals = [Journal(at, tag_in(at * width, (at + 1) * width - 1)) for at in range(count)]
+        self.journals = journals or [
+            Journal(at, tag_in(at * width, (at + 1) * width - 1)) for at in range(count)
+        ]
         self.follow_slots()
         self.reads: dict[Journal, list[Operation]] = {one: [] for one in self.journals}
+        # The model cannot tell when a key with a TTL is evicted.
+        self.shapes = [one for one in SHAPES if cluster.layout.volatile == "off" or b"PX" not in one.create]
         self.mode = "idle"  # busy, idle or deleting
+        self.is_held = False  # The applications still use the source of a migration.
         self.forms: list[str] = ["plain"]
         self.active_since_ms = 0
         self._served: set[Placed] = set()
@@ -134,9 +139,9 @@ class Clients:
         assert outcomes[0] is not None, f"{address} closes the connection"
         return outcomes[0]
 
-    def load(self, journal: Journal, keys: int) -> None:
+    def load(self, journal: Journal, keys: int, address: str = "") -> None:
         """Create the dataset of a journal, and load the function."""
-        connection = self.connect(self.cluster.master_of(journal.shard))
+        connection = self.connect(address or self.cluster.master_of(journal.shard))
         assert connection is not None
         for number in range(keys):
             write, outcomes = journal.new_write(SHAPES[number % len(SHAPES)]), list[bool]()
@@ -156,7 +161,7 @@ class Clients:
             return
         journals = self.journals_of(0 if placed is None else placed.pod.shard)
         has_service = self.cluster.layout.topology == "Replicated"
-        if self.mode == "idle" or not journals or not (placed or has_service):
+        if self.mode == "idle" or self.is_held or not journals or not (placed or has_service):
             again(PAUSE_MS[1], connection)
             return
         if connection is None or connection.end.is_closed:
@@ -173,7 +178,7 @@ class Clients:
                     used.close()
                 again(self.random.randint(*PAUSE_MS) // len(journals), used)
 
-        self._request(connection, journals[turn % len(journals)], finish)
+        self.request(connection, journals[turn % len(journals)], finish)
         if placed is None:
             self.world.after(SERVICE_TIMEOUT_MS, partial(finish, False))
 
@@ -182,7 +187,8 @@ class Clients:
         address = self.random.choice(addresses) if addresses else ""
         return self.connect(address, CONTROL_PLANE) if self.world.are_linked(CONTROL_PLANE, address) else None
 
-    def _request(self, connection: Connection, journal: Journal, finish: Callable[[bool], None]) -> None:
+    def request(self, connection: Connection, journal: Journal, finish: Callable[[bool], None]) -> None:
+        """Send one request of the current workload."""
         form = self.random.choice(self.forms)
         # A client that serves several journals in turn would otherwise leave one without writes for seconds.
         is_write_due = self.cluster.layout.reshards and (connection, journal) in self._just_read
@@ -197,7 +203,7 @@ class Clients:
         elif self.mode == "deleting" and journal.deletable:
             self.submit(connection, journal, journal.new_write(None, journal.deletable.pop(0)), form, finish)
         else:
-            self.submit(connection, journal, journal.new_write(self.random.choice(SHAPES)), form, finish)
+            self.submit(connection, journal, journal.new_write(self.random.choice(self.shapes)), form, finish)
 
     def _push(self, address: str, journal: Journal, pop: Write) -> None:
         if not pop.is_refused and self.mode != "idle" and (connection := self.connect(address)):
@@ -271,7 +277,8 @@ class Clients:
 
     def _fail(self, connection: Connection, what: str) -> None:
         # A former master of the Replicated topology closes its direct clients on purpose.
-        if connection.end.address == CONTROL_PLANE or connection.was_master:
+        is_own = connection.address.startswith(self.cluster.invariants.prefix)  # and no migration's source
+        if is_own and (connection.end.address == CONTROL_PLANE or connection.was_master):
             self.on_failure(f"{connection.address} {what}")
 
 

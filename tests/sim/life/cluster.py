@@ -126,14 +126,23 @@ class Cluster(Managed):
         self.meta, self.edited_ms = META, world.now_ms
         self._template_ms = 0  # When the Pod template last got a value that no Pod had.
         self.random = Random(f"machines {layout.seed}")
-        self.zones = {f"machine-{number}": zone for number, zone in enumerate(layout.zones)}
+        self.zones: dict[str, str] = {}
+        for zone in layout.zones:
+            self.add_machine(zone)
+        self.has_deleted_claims = False
         self.removed: set[str] = set()
         self.cordoned: set[str] = set()
         self.leader_machine = CONTROL_PLANE
         super().__init__(layout.seed, layout.shards, layout.replicas, world, **layout.spec())
 
     def create_kubernetes(self) -> Policed:
-        kubernetes = Policed(self.world)
+        kubernetes = Policed(self.world, 1 + self.layout.site)
+        if self.layout.sites or self.layout.source:
+            self.invariants.prefix = f"10.{kubernetes.network}."
+        volumes = kubernetes.volumes.values()
+        self.invariants.is_retired = lambda disk: any(
+            own is disk and claim.is_retired for claim, own in volumes
+        )
         kubernetes.updates_mounts = self.layout.may_change
         kubernetes.schedule = self._schedule
         kubernetes.reports_readiness = True
@@ -157,6 +166,8 @@ class Cluster(Managed):
         leader.reads_migrations = self.layout.reshards
         if self.layout.may_change:
             leader.queried += ("maxmemory", "save", "cluster-protocol")
+        if self.layout.surge == "on":
+            leader.queried += ("cluster-hidden",)
         self.operators.append(leader)
         self._publish()
         return leader
@@ -254,7 +265,7 @@ class Cluster(Managed):
     def recreate(self) -> None:
         """Create the deleted resource again, even if its Pods are still terminating."""
         kubernetes = self.kubernetes
-        kubernetes.objects, kubernetes.status = {}, {}
+        kubernetes.objects, kubernetes.status, kubernetes.jobs = {}, {}, {}
         self.meta = replace(
             META, uid=f"uid-demo-{len(self.operators)}", created_at_s=self.world.now_ms / 1000
         )
@@ -308,7 +319,8 @@ class Cluster(Managed):
         if not self.layout.may_change:
             return True
         is_observed = self.kubernetes.status["observedGeneration"] == self.meta.generation
-        return is_observed and self.holds("Writable") and not self.not_in_force()
+        is_writable = self.holds("Writable") or self.layout.sites > 0
+        return is_observed and is_writable and not self.not_in_force()
 
     def shard_of(self, slot: int) -> int | None:
         """Return the shard with the newest claim to a slot, or None if no master serves the slot."""
@@ -321,6 +333,13 @@ class Cluster(Managed):
         return max(claims)[1] if claims else None
 
     # Machines.
+
+    def add_machine(self, zone: str) -> None:
+        site = f"{self.layout.site_names[self.layout.site]}-" if self.layout.sites else ""
+        self.zones[f"{site}machine-{len(self.zones)}"] = zone
+
+    def may_lose_volumes(self) -> bool:
+        return self.has_deleted_claims or (self.layout.volumes == "local" and bool(self.removed))
 
     def machines(self) -> list[str]:
         return [one for one in self.zones if one not in self.removed]

@@ -59,6 +59,7 @@ class Disturbance:
     is_held: bool = False  # The container does not restart.
     frozen_at: str = ""  # One of `timed.POINTS`.
     is_lagging: bool = False
+    directives: dict[str, str] = field(default_factory=dict)  # from the next start on
     # The state of the operator.
     api: str = ""  # down or read-only
     has_no_leader: bool = False
@@ -89,6 +90,7 @@ class Disturbances:
         self._held: set[Placed] = set()
         self._takeover_ms = 0  # When the next leader starts, or 0.
         self.standby_addresses: Callable[[], list[str]] = list
+        self.peers = [self]  # The disturbances of all sites, which share the network.
         cluster.kubernetes.on_new_pod = self.enforce
 
     def active(self) -> list[Disturbance]:
@@ -160,7 +162,7 @@ class Disturbances:
         for one in active:
             if one.effect is Effect.MACHINE:
                 one.victims |= {placed.address for placed in self.cluster.pods_on(one.machines)}
-        self._enforce_links(active)
+        self._enforce_links([one for peer in self.peers for one in peer.active()])
         for placed in pods:
             self._enforce_machine(placed, [one for one in active if placed.pod.node in one.machines])
             self._enforce_process(placed, active)
@@ -171,11 +173,16 @@ class Disturbances:
             (one.default_memory for one in active[::-1] if one.default_memory), ""
         )
         kubernetes.pods_max = min((one.pods_max for one in active if one.pods_max), default=0)
+        kubernetes.overrides = {}
+        for one in active:
+            for address in one.victims:
+                kubernetes.overrides.setdefault(address, {}).update(one.directives)
 
     def _addresses(self, machines: set[str]) -> list[str]:
         """An operator's address is the name of its machine."""
         remote = self.standby_addresses() if STANDBY in machines else []
-        return [*sorted(machines), *(one.address for one in self.cluster.pods_on(machines)), *remote]
+        pods = [one for peer in self.peers for one in peer.cluster.pods_on(machines)]
+        return [*sorted(machines), *(one.address for one in pods), *remote]
 
     def _enforce_links(self, active: list[Disturbance]) -> None:
         cuts = {pair for one in active for pair in one.cuts}

@@ -21,6 +21,7 @@ from tests.sim.life.backups import Backups
 from tests.sim.life.changes import correct_mistakes
 from tests.sim.life.hints import follow_hints, follow_standby_hint
 from tests.sim.life.life import SAMPLE_MS, Life
+from tests.sim.life.migration import RESULT_KEY
 from tests.sim.life.model import SHORT_TTL_MS, Journal, Write
 from tests.sim.life.scattered import PREFIX
 from tests.sim.life.script import Step, Violation
@@ -39,6 +40,8 @@ THROTTLED_MS_MAX: Final = 120_000
 def end(life: Life, uses_porcupine: bool = False) -> None:
     """Raise a `Violation` if a check fails. Print the losses into `life.output`."""
     perform(life, Step("repair"))
+    if life.migration is not None:
+        life.migration.finish(RECOVERY_MS_MAX)
     correct_mistakes(life)
     if life.standby is not None:
         _match_shards(life, life.standby)
@@ -52,8 +55,13 @@ def end(life: Life, uses_porcupine: bool = False) -> None:
         life.audit.check_one_master(journal)
     for journal, history in histories.items():
         life.audit.check_losses(journal, lost[journal])
-        if life.audit.layout.is_synchronous and not life.cluster.holds("DataLost"):
+        is_promised = life.synchronous is not None and life.synchronous.is_linearizable()
+        if is_promised or (life.audit.layout.is_synchronous and not life.cluster.holds("DataLost")):
             _check_linearizable(life, journal, history, uses_porcupine)
+    if life.synchronous is not None:
+        life.synchronous.check()
+    if life.copies is not None:
+        check_copies_named(life, [write for writes in lost.values() for write in writes])
     if not life.scattered.has_lost:
         life.audit.check_no_false_alarm(histories)
     loss = life.cluster.condition("DataLost")
@@ -157,7 +165,7 @@ def compare(life: Life) -> dict[Journal, bytes]:
         assert isinstance(history, bytes | None) and isinstance(keys, list), (history, keys)
         histories[journal] = history or b""
         others = [one.prefix for one in life.clients.journals_of(journal.shard) if one is not journal]
-        keys = [key for key in keys if not key.startswith((PREFIX, *others))]
+        keys = [key for key in keys if not key.startswith((PREFIX, RESULT_KEY, *others))]
         shapes = journal.check_keys(history or b"", set(keys), life.world.steps_clocks)
         reads = [[shape.read[0], key, *shape.read[1:]] for key, shape in shapes.items()]
         replies = life.clients.ask(master, reads, 60_000) if reads else []
@@ -165,6 +173,12 @@ def compare(life: Life) -> dict[Journal, bytes]:
             if not shape.accepts(reply):
                 raise Violation("data", f"shard {journal.shard} has {reply!r} in {key!r}")
     return histories
+
+
+def check_copies_named(life: Life, lost: list[Write]) -> None:
+    if not reaches(life, lambda: not life.copies.unnamed(lost), NOTICE_MS):
+        write = min(life.copies.unnamed(lost), key=str)
+        raise Violation("unreported loss", f"status.keptCopies names no copy of the lost {write}")
 
 
 def _check_linearizable(life: Life, journal: Journal, history: bytes, uses_porcupine: bool) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from itertools import product
 from typing import Any
 
+from redoubt_operator.model.observation import HostNode
 from tests.sim.kubernetes import Placed
 from tests.sim.life.disturbances import Disturbance, Effect
 from tests.sim.life.life import Life
@@ -76,20 +77,38 @@ def blind_operator(life: Life, step: Step, victim: Placed) -> None:
     _cut(life, step, _machines(life, step, victim), {CONTROL_PLANE})
 
 
-def lose_node(life: Life, step: Step, victim: Placed) -> None:
-    """Remove a machine and its Node for good, and add an empty machine to its zone."""
+def lose_node(life: Life, step: Step, victim: Placed, keeps_node: bool = False) -> None:
+    """Remove a machine for good, and add an empty machine to its zone.
+
+    With `keeps_node`, the machine is only shut down. Its Node is not ready, and its local volumes remain.
+    """
     cluster, machine = life.cluster, victim.pod.node
     cluster.removed.add(machine)
-    cluster.zones[f"machine-{len(cluster.zones)}"] = cluster.zones[machine]
+    cluster.add_machine(cluster.zones[machine])
     begin(life, step, Disturbance(Effect.MACHINE, {machine}), 0)
     for placed in cluster.pods_on([machine]):
         if placed.address in life.world.hosts:
             cluster.kubernetes.lose_node(placed.pod.name)
         placed.is_held = True
+    if keeps_node:
+        cluster.kubernetes.nodes[machine] = HostNode(machine, is_ready=False, zone=cluster.zones[machine])
+        return
     cluster.kubernetes.nodes.pop(machine, None)
     for claim, node in (cluster.kubernetes.pinned or {}).items():
         if node == machine:
             life.world.discard(cluster.kubernetes.volumes[claim][1])
+
+
+def delete_claims(life: Life, step: Step) -> None:
+    """Run `kubectl delete pvc --all --wait=false`. Each volume lasts as long as its Pod."""
+    cluster, kubernetes = life.cluster, life.cluster.kubernetes
+    cluster.has_deleted_claims = True
+    life.disturbances.begin(step, Disturbance(Effect.PLANNED), 0)
+    for placed in kubernetes.pods.values():
+        if placed.pod.claim and (not cluster.is_running(placed.address) or placed.pod.is_terminating):
+            life.world.discard(placed.disk)  # No server is left to rescue this volume.
+    for name in list(kubernetes.volumes):
+        kubernetes.delete_claim(name)
 
 
 # Faults of the operator.
@@ -140,6 +159,8 @@ def pods_in_scope(life: Life, step: Step, victim: Placed) -> list[Placed]:
 
 
 def _machines(life: Life, step: Step, victim: Placed) -> set[str]:
+    if step.word("scope") == "all":
+        return set(life.cluster.machines())
     return life.cluster.domain_of(victim.pod.node) if step.word("scope") == "zone" else {victim.pod.node}
 
 

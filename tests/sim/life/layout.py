@@ -13,8 +13,10 @@ from typing import Any, Final
 from tests.sim.life.script import Step
 
 KEYS_BY_DATASET: Final = {"tiny": 1, "ordinary": 16, "full": 64}
-SITES: Final = ("eu", "us")  # The primary site and the standby.
+SITE_NAMES: Final = ("eu", "us", "ap")
+SITES: Final = SITE_NAMES[:2]  # The primary site and the standby.
 NO_ADDRESS: Final = "10.9.9.9:6379"  # A site without Pods still needs an address in the spec.
+SOURCE_ADDRESSES: Final = ("10.0.0.1:6379", "10.0.0.2:6379")  # A master and its replica.
 # The autoscaled Pods are tiny, so that a few megabytes fill them.
 MEMORY_BOUNDS: Final = {"min": "16Mi", "max": "32Mi"}
 PERCENT_OF_LIMIT: Final = 10
@@ -28,7 +30,7 @@ TINY_DATA_BYTES: Final = 96 * 1024  # More data than this fits in neither.
 # The values of each field that the checks depend on, from the weakest promise to the strongest.
 STRENGTHS: Final[Mapping[str, Sequence[str | int]]] = {
     "topology": ("Cluster", "Replicated"),
-    "replicas": (0, 1, 2),
+    "replicas": (0, 1, 2, 3),
     "volumes": ("none", "local", "network"),
     "persistence": ("none", "rdb", "aof"),
     "durability": ("asynchronous", "degrade", "synchronous", "fsync"),
@@ -55,7 +57,22 @@ class Layout:
     size: str = AMPLE_SIZE
     storageclass: str = "standard"
     template: int = 0  # Each value stands for another Pod template.
+    # The next fields need `changes=on`.
+    administrator: str = "off"  # With `on`, a person also sends commands to a synchronous cluster.
+    acks: int = 1  # spec.durability.replicas
+    volatile: str = "off"  # With `on`, more clients use a key that is evicted. Needs `administrator=on`.
+    copies: str = "off"  # With `on`, a person follows every hint, and no last copy may end.
+    reclaim: str = ""  # spec.storage.reclaim
+    surge: str = "off"  # With `on`, updates add members, and the servers reply as standalone ones.
+    sites: int = 0  # The number of sites with this layout, or 0 for a single cluster. Needs `copies=on`.
+    site: int = 0  # The position of this site.
+    compression: str = "off"  # spec.sites.compression
+    source: int = 0  # The shards of the servers from which the cluster migrates, or 0 for no migration.
     seed: int = 0
+
+    @property
+    def site_names(self) -> tuple[str, ...]:
+        return SITE_NAMES[: self.sites] or SITES
 
     @property
     def reshards(self) -> bool:
@@ -84,6 +101,12 @@ class Layout:
             spec["storage"] = {"size": self.size}
             if self.may_change:
                 spec["storage"]["className"] = self.storageclass
+            if self.reclaim:
+                spec["storage"]["reclaim"] = self.reclaim
+        if self.surge == "on":
+            spec |= {"update": {"surge": True}, "standalone": True}
+        if self.copies == "on":  # A few writes then cause a full sync.
+            spec["config"] = {"repl-backlog-size": "16384"}
         if self.durability == "fsync":
             spec["persistence"]["fsync"] = "always"
         if self.tiebreaker == "off":
@@ -95,14 +118,16 @@ class Layout:
             }
             spec["resources"] = {"limits": {"memory": MEMORY_BOUNDS["min"]}}
             spec["memory"] = {"percentOfLimit": PERCENT_OF_LIMIT}
-        if self.standby:
-            spec["sites"] = sites_of({})
+        if self.source:
+            spec["bootstrap"] = {"replicaOf": {"addresses": [SOURCE_ADDRESSES[self.seed % 2]]}}
+        if self.standby or self.sites:
+            spec["sites"] = sites_of({}, layout=self)
         if self.durability != "asynchronous":
             spec["durability"] = {
                 "mode": "Synchronous",
                 "fsync": self.durability == "fsync",
                 "whenUnavailable": "Degrade" if self.durability == "degrade" else "Block",
-            }
+            } | ({"replicas": self.acks} if self.acks > 1 else {})
         return spec
 
     def step(self) -> Step:
@@ -119,10 +144,16 @@ def weakest(layouts: Sequence[Layout]) -> Layout:
     return replace(layouts[-1], **fields)
 
 
-def sites_of(addresses: Mapping[str, list[str]], primary: str = SITES[0]) -> dict[str, Any]:
-    """Return `spec.sites` of the first site, with the known addresses of each site."""
-    members = [{"name": name, "addresses": addresses.get(name) or [NO_ADDRESS]} for name in SITES]
-    return {"self": SITES[0], "primary": primary, "members": members, "passwordSecretName": "link"}
+def sites_of(
+    addresses: Mapping[str, list[str]], primary: str = SITES[0], layout: Layout | None = None
+) -> dict[str, Any]:
+    """Return `spec.sites` of a layout's site or else of the first, with the known addresses of each site."""
+    layout = layout or Layout()
+    members = [{"name": name, "addresses": addresses.get(name) or [NO_ADDRESS]} for name in layout.site_names]
+    sites = {"self": SITE_NAMES[layout.site], "primary": primary, "members": members}
+    return (
+        sites | {"passwordSecretName": "link"} | ({"compression": True} if layout.compression == "on" else {})
+    )
 
 
 def layout_of(step: Step) -> Layout:
@@ -171,6 +202,75 @@ def draw_changing_layout(random: Random, seed: int) -> Layout:
         backups=choice((0, 0, 0, 0, 1, 2)),
         changes="on",
         memory=choice((AMPLE_MEMORY, "none" if autoscaling == "off" else AMPLE_MEMORY)),
+        seed=seed,
+    )
+
+
+def draw_synchronous_layout(random: Random, seed: int) -> Layout:
+    """Draw a synchronous cluster with an administrator."""
+    choice = random.choice
+    shards = choice((1, 1, 1, 1, 1, 2, 3))
+    replicas, acks = choice([(1, 1), (2, 1), (2, 1), (2, 2), (3, 1), (3, 2)][: 6 // shards])
+    durability = choice(("synchronous", "synchronous", "fsync", "fsync", "degrade"))
+    volumes = "network" if durability == "fsync" else choice(("none", "none", "network"))
+    return Layout(
+        topology="Replicated" if shards == 1 and random.random() < 0.4 else "Cluster",
+        shards=shards,
+        replicas=replicas,
+        zones="abcd"[: max(3, replicas + 1)],
+        volumes=volumes,
+        persistence="none" if volumes == "none" else "aof",
+        durability=durability,
+        dataset="tiny",
+        resharding="on",
+        changes="on",
+        administrator="on",
+        acks=acks,
+        volatile=choice(("off", "off", "on")),
+        seed=seed,
+    )
+
+
+def draw_copies_layout(random: Random, seed: int) -> Layout:
+    """Draw one to three sites, whose copies are audited."""
+    choice = random.choice
+    sites = choice((0, 0, 2, 2, 2, 3))
+    shards = choice({0: (1, 1, 1, 2, 3), 2: (1, 1, 2, 2), 3: (1, 1, 2)}[sites])
+    replicas = choice({0: (1, 1, 2 if shards == 1 else 1), 2: (0, 1, 1), 3: (0, 0, 1)}[sites])
+    persistence = choice(("none", "rdb", "aof", "aof"))
+    is_synchronous = persistence == "aof" and replicas and random.random() < 0.25
+    return Layout(
+        topology=choice(("Cluster", "Replicated")) if shards == 1 else "Cluster",
+        shards=shards,
+        replicas=replicas,
+        volumes="none" if persistence == "none" else choice(("network", "local")),
+        persistence=persistence,
+        durability="synchronous" if is_synchronous else "asynchronous",
+        dataset="tiny",
+        resharding="on",
+        changes="on",
+        copies="on",
+        reclaim="" if persistence == "none" else choice(("Delete", "Delete", "Retain")),
+        surge=choice(("off", "on")),
+        sites=sites,
+        compression=choice(("off", "off", "on")) if sites else "off",
+        seed=seed,
+    )
+
+
+def draw_migrating_layout(random: Random, seed: int) -> Layout:
+    """Draw a small cluster that gets its data from running servers."""
+    choice = random.choice
+    shards, persistence = choice((1, 1, 2)), choice(("none", "rdb", "aof"))
+    return Layout(
+        topology=choice(("Cluster", "Replicated")) if shards == 1 else "Cluster",
+        shards=shards,
+        replicas=choice((0, 1, 1)),
+        volumes="none" if persistence == "none" else "network",
+        persistence=persistence,
+        resharding="on",
+        changes="on",
+        source=choice((1, 1, 2)),
         seed=seed,
     )
 

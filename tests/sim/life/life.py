@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from tests.sim.kubernetes import Placed
 from tests.sim.life.audit import Audit
@@ -14,14 +14,20 @@ from tests.sim.life.backups import ADVANCE_MS, Backups
 from tests.sim.life.capacity import Capacity
 from tests.sim.life.clients import Clients
 from tests.sim.life.cluster import Cluster
+from tests.sim.life.copies import Copies
 from tests.sim.life.disturbances import Disturbances
 from tests.sim.life.layout import KEYS_BY_DATASET, Layout
+from tests.sim.life.migration import Migration
 from tests.sim.life.promises import Promises
 from tests.sim.life.scattered import KEYS, Scattered
 from tests.sim.life.script import Step
 from tests.sim.life.standby import Standby
+from tests.sim.life.synchronous import Synchronous
 from tests.sim.life.verdicts import Verdicts
 from tests.sim.life.volumes import SizedWorld
+
+if TYPE_CHECKING:
+    from tests.sim.life.group import Group
 
 SAMPLE_MS: Final = 250
 FORM_MS_MAX: Final = 30_000
@@ -30,14 +36,23 @@ WARM_UP_MS: Final = 1_500
 
 
 class Life:
-    """A healthy cluster with its dataset, under a busy workload. Backups go into the directory `claims`."""
+    """A cluster and its checks. Backups go into the directory `claims`. A further site names the `first`."""
 
-    def __init__(self, layout: Layout, world: SizedWorld, claims: Path) -> None:
+    audit_type = Audit
+
+    def __init__(self, layout: Layout, world: SizedWorld, claims: Path, first: Life | None = None) -> None:
         self.world = world
         self.cluster = cluster = Cluster(layout, world)
         self.disturbances = Disturbances(cluster)
-        self.clients = Clients(cluster)
-        self.audit = Audit(cluster, self.disturbances, self.clients.journals)
+        self.clients = Clients(cluster, first and first.clients.journals)
+        self.audit = self.audit_type(cluster, self.disturbances, self.clients.journals)
+        self.copies = Copies(self.audit) if layout.copies == "on" else None
+        if first is not None:
+            self.copies = first.copies
+            self.copies.audits.append(self.audit)
+        self.synchronous = Synchronous(self.clients, self.audit) if layout.administrator == "on" else None
+        self.migration = Migration(self.clients, self.audit, claims) if layout.source else None
+        self.group: Group | None = None
         self.promises = Promises(self.disturbances, self.clients, self.audit)
         self.clients.on_failure = self.promises.note_failure
         self.scattered = Scattered(self.clients, self.disturbances)
@@ -48,18 +63,22 @@ class Life:
             self.scattered.remote_writer_of = self.standby.writer_of
         self.verdicts = Verdicts(cluster, self.disturbances)
         self.earlier_layouts: list[Layout] = []  # for the step `revert`
-        if layout.may_change:
-            world.size_of = cluster.volume_size
         self.last_victim: Placed | None = None
         # The lines that the current step prints into a transcript.
         self.output: list[str] = []
-        world.run_until(lambda: cluster.holds("Ready") and cluster.is_armed(), FORM_MS_MAX, "Ready")
-        self.first_masters = [cluster.master_of(journal.shard) for journal in self.clients.journals]
-        for journal in self.clients.journals:
-            self.clients.load(journal, KEYS_BY_DATASET[layout.dataset])
-        if layout.reshards:
+        self.first_masters: list[str] = []
+
+    def start(self) -> None:
+        """Bring a single cluster to health, with its dataset and under a busy workload."""
+        layout, cluster, world = self.layout, self.cluster, self.world
+        if layout.may_change:
+            world.size_of = cluster.volume_size
+        if self.migration is None:
+            world.run_until(lambda: cluster.holds("Ready") and cluster.is_armed(), FORM_MS_MAX, "Ready")
+        self.load()
+        if layout.reshards and self.migration is None:
             self.scattered.change(KEYS, b"first")
-        if layout.may_change and layout.autoscaling == "off":
+        if layout.may_change and layout.autoscaling == "off" and self.migration is None:
             self.capacity.load()
         if layout.tiebreaker == "mixed" and layout.replicas:  # Without replicas, no member has witnesses.
             self._downgrade(cluster.random.choice(cluster.addresses()))
@@ -68,6 +87,16 @@ class Life:
         world.run(WARM_UP_MS)
         if self.standby is not None:
             world.run_until(self.standby.has_data, FORM_MS_MAX, "the standby has data")
+
+    def load(self) -> None:
+        self.first_masters = [self.cluster.master_of(journal.shard) for journal in self.clients.journals]
+        for journal in self.clients.journals:
+            source = "" if self.migration is None else self.migration.master_of(journal)
+            self.clients.load(journal, KEYS_BY_DATASET[self.layout.dataset], source)
+
+    @property
+    def is_migrating(self) -> bool:
+        return self.migration is not None and not self.migration.is_done
 
     @property
     def layout(self) -> Layout:
@@ -91,6 +120,17 @@ class Life:
 
     def _sample(self) -> None:
         self.world.after(SAMPLE_MS, self._sample)
+        self.follow()
+        if self.is_migrating:
+            return
+        self.promises.check()
+        if self.layout.may_change:
+            self.verdicts.check()
+        for check in filter(None, (self.copies, self.synchronous)):
+            check.sample()
+
+    def follow(self) -> None:
+        """Bring the clients, the audit and the disturbances up to date."""
         self.clients.follow_pods()
         self.clients.follow_slots()
         if self.standby is not None:
@@ -99,9 +139,6 @@ class Life:
         self.audit.sample()
         self.scattered.sample()
         self.disturbances.settle()
-        self.promises.check()
-        if self.layout.may_change:
-            self.verdicts.check()
 
     def victim(self, step: Step) -> Placed | None:
         """Return the Pod that `on` and `shard` name now, or None if the cluster has no such Pod.

@@ -33,14 +33,17 @@ class Refused(Exception):
 class Policed(Kubernetes):
     """Without a policy, this is a plain `Kubernetes`."""
 
-    def __init__(self, world: World) -> None:
-        super().__init__(world)
+    def __init__(self, world: World, network: int = 1) -> None:
+        super().__init__(world, network)
         self.cluster_uid = META.uid
         self.default_memory = ""
         self.pods_max = 0  # 0 for no quota
         self._counted_ms: list[int] = []  # Until when the quota counts each Pod that has ended.
         # Whether a restarted container gets the current redis.conf. The kubelet's delay is left out.
         self.updates_mounts = False
+        self.overrides: dict[
+            str, dict[str, str]
+        ] = {}  # By address: directives that replace those of that file.
         self.on_operator_deletion: Callable[[Placed], None] = lambda placed: None
 
     def act(self, action: do.Action) -> None:
@@ -88,5 +91,5 @@ class Policed(Kubernetes):
     def _start(self, placed: Placed) -> None:
         host = self.world.hosts.get(placed.address)
         if self.updates_mounts and host is not None and any(kind == "ConfigMap" for kind, _ in self.objects):
-            host.config = self._directives()
+            host.config = self._directives() | self.overrides.get(placed.address, {})
         super()._start(placed)

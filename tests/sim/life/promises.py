@@ -177,4 +177,6 @@ class Promises:
             for one in pods
             if one.address not in victims and one.pod.node not in domain and one.pod.created_at_s < began_s
         ]
-        return len(spared) >= (1 if self.layout.durability == "asynchronous" else 2)
+        acks = self.layout.acks  # The proof needs all members but that many, and a write needs one more.
+        needed = max(acks + 1, self.layout.replicas + 1 - acks)
+        return len(spared) >= (1 if self.layout.durability == "asynchronous" else needed)

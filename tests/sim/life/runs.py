@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import traceback
 from collections.abc import Iterable, Sequence
+from contextlib import nullcontext
 from dataclasses import dataclass, field, replace
 from itertools import combinations, product
 from pathlib import Path
@@ -17,20 +18,26 @@ from typing import Final
 from unittest.mock import patch
 
 from redoubt_operator.resource import maxmemory
+from testbed.simulator.programs import programs_in
 from tests.sim.life.clients import FORMS
 from tests.sim.life.ending import end
+from tests.sim.life.group import ROLES, Group
+from tests.sim.life.group_ending import end_group
 from tests.sim.life.layout import (
     Layout,
     draw_changing_layout,
+    draw_copies_layout,
     draw_layout,
+    draw_migrating_layout,
     draw_resharding_layout,
     draw_site_layout,
+    draw_synchronous_layout,
     layout_of,
 )
 from tests.sim.life.life import Life
 from tests.sim.life.logs import log, printed_log
-from tests.sim.life.script import DURATIONS, Step, Violation
-from tests.sim.life.steps import KINDS, perform
+from tests.sim.life.script import DURATIONS, Step, Violation, parse_step
+from tests.sim.life.steps import KINDS, SHARED, perform
 from tests.sim.life.volumes import SizedWorld
 
 STEPS_MAX: Final = 12
@@ -70,6 +77,56 @@ CHANGES: Final = (
     *["calm-down"] * 4,
     *["switch-sites"] * 6,
 )
+# The seeds from here on have an administrator, an audit of the copies at up to three sites, or a migration.
+WIDE_SEED_MIN: Final = 4_000_000
+WIDE_LAYOUTS: Final = (*[draw_synchronous_layout] * 3, *[draw_copies_layout] * 4, draw_migrating_layout)
+# Each story opens a window that chance rarely hits. Chance draws the other arguments, and fills the run with
+# other steps. `then` is about the wait after a step. A story applies if the layout allows all its steps.
+STORIES: Final = (
+    "promote",
+    "isolate on=replica then=1s, promote on=same",
+    "isolate on=master then=100ms, promote on=replica then=2s",
+    "cut-link on=master then=1s, kill on=master, promote on=replica",
+    "misconfigure, kill",
+    "misconfigure scope=shard live=yes, isolate on=replica then=1s, promote on=same",
+    "black-out",
+    "save, black-out",
+    "evict",
+    "isolate on=master then=100ms, evict, promote on=replica",
+    "scale then=0, await-switch then=0, cut-link on=master, kill on=same",
+    "scale then=0, await-switch then=0, freeze on=master",
+    "isolate on=replica then=2s, flood, shut-down-node on=master",
+    "lag scope=shard then=9s, shut-down-node on=master",
+    "restart, shut-down-node",
+    "delete-claims, hibernate",
+    "cut-over",
+    "stop-migration",
+    "cut-source",
+    "kill-source",
+    "switch-source, cut-over",
+    "cut-over then=500ms, switch-source",
+    "cut-over then=500ms, kill",
+    "stop-operator, cut-over then=2s, stop-migration",
+    "scale, cut-over",
+    "name-primary in=standby",
+    "name-primary in=standby then=0, await-switch then=0, kill on=master",
+    "name-primary in=standby then=0, await-switch then=0, cut-site scope=member then=2s",
+    "name-primary in=standby, cut-site",
+    "scale, name-primary in=standby",
+    "delay-sites, isolate on=master in=primary then=8s",
+    "cut-site, flood in=primary, scale",
+    "cut-site in=primary, force-promotion in=standby",
+    "cut-site in=primary, force-promotion in=standby, kill",
+    "cut-site in=primary scope=member, scale, cut-site in=primary, force-promotion in=standby",
+)
+PLAIN_SHARE: Final = 0.7  # Such a story gets no optional arguments.
+STORY_SHARE: Final = 0.6
+SCALE_ALL_SHARE: Final = 0.6  # Otherwise one site scales alone.
+STORY_WAITS_MS: Final = (0, 10, 150, 400, 1_000, 2_200, 2_200, 6_000)
+# The share of the administrator's runs that begin without an operator, and of those that end the mode.
+NO_OPERATOR_SHARE: Final = 0.6
+END_OF_MODE_SHARE: Final = 0.2
+END_OF_MODE: Final = ("repair", "wait for=12s", "set-durability durability=asynchronous", "wait for=2s")
 # A pipeline waits for its verdict. Otherwise the next step hits the change midway.
 AWAIT_SHARE: Final = 0.5
 # A spec without a memory limit often relies on a LimitRange.
@@ -96,7 +153,7 @@ EARLIER_BACKUP_SHARE: Final = 0.7
 # The arguments that shrinking tries to leave out.
 OPTIONAL: Final = (
     *("dataset", "tiebreaker", "durability", "zones", "scope", "only", "at", "for"),
-    *("autoscaling", "backup", "as", "claim", "backups", "cascade"),
+    *("autoscaling", "backup", "as", "claim", "backups", "cascade", "surge", "compression", "live", "others"),
 )
 SEARCHED_SEEDS_MAX: Final = 50_000
 DRAWN: Final = [name for name, kind in KINDS.items() if kind.weight]
@@ -115,6 +172,8 @@ class Outcome:
 def draw(seed: int) -> list[Step]:
     """Return the steps of a seed. The first one is `cluster`."""
     random = Random(f"life {seed}")
+    if seed >= WIDE_SEED_MIN:
+        return _draw_stories(random, random.choice(WIDE_LAYOUTS)(random, seed))
     if seed >= CHANGE_SEED_MIN:
         return _draw_changes(random, draw_changing_layout(random, seed))
     if seed >= SITE_SEED_MIN:
@@ -203,6 +262,57 @@ def _draw_changes(random: Random, layout: Layout) -> list[Step]:
     return steps
 
 
+def _draw_stories(random: Random, layout: Layout) -> list[Step]:
+    """Draw a few `STORIES` between a few other kinds of steps."""
+    stories = [[parse_step(line) for line in story.split(", ")] for story in STORIES]
+    stories = [story for story in stories if all(KINDS[one.name].applies(layout) for one in story)]
+    others, count = sorted(_drawable(layout)), STEPS_MAX
+    if random.random() < UNIFORM_SHARE:
+        stories = []
+    else:
+        others = random.choices(others, [KINDS[name].weight + 1 for name in others], k=3)
+        count = random.choice((2, 3, 4, 5))
+    plot = []
+    if layout.administrator == "on" and random.random() < NO_OPERATOR_SHARE:
+        plot.append(Step(random.choice(("stop-operator", "unmanage"))))
+    for _ in range(count):
+        is_story = bool(stories) and random.random() < STORY_SHARE
+        plot += _tell(random, random.choice(stories) if is_story else [Step(random.choice(others))], layout)
+        plot += [Step("repair")] * (is_story and random.random() < STORY_SHARE)
+    workload = {"mode": random.choice(("busy", "busy", "deleting")), "forms": random.choice(FORMS)}
+    steps = [layout.step(), Step("workload", workload)]
+    for step in plot[:STEPS_MAX]:
+        wait_ms = step.number("then", random.choice((*STORY_WAITS_MS, KINDS[step.name].reaction_ms)))
+        steps += [step.without("then"), *[Step("wait", {"for": _vary(random, wait_ms)})] * bool(wait_ms)]
+    if layout.administrator == "on" and random.random() < END_OF_MODE_SHARE:
+        steps += map(parse_step, END_OF_MODE)
+    return steps
+
+
+def _tell(random: Random, story: list[Step], layout: Layout) -> list[Step]:
+    """Draw the arguments that a story leaves open. Its steps share their shard and their site."""
+    shard, steps = random.randrange(layout.shards + 1), []
+    roles = {"": random.choice(("primary", *ROLES[: layout.sites])), "primary": "primary"}
+    roles["standby"] = random.choice(ROLES[1 : max(2, layout.sites)])
+    is_plain = len(story) > 1 and random.random() < PLAIN_SHARE
+    for given in story:
+        drawn, choices = (
+            _draw_step(random, given.name, layout, False).without("shard"),
+            KINDS[given.name].choices,
+        )
+        arguments = {
+            name: one for name, one in drawn.arguments.items() if not is_plain or None not in choices[name]
+        }
+        arguments |= given.arguments
+        if "on" in arguments and shard:
+            arguments["shard"] = shard
+        is_shared = given.name in SHARED and (given.name != "scale" or random.random() < SCALE_ALL_SHARE)
+        if layout.sites and not is_shared:
+            arguments["in"] = roles[given.word("in")]
+        steps.append(Step(given.name, arguments))
+    return steps
+
+
 def _draw_double_fault(random: Random, layout: Layout) -> list[Step]:
     """Weaken what a failover depends on, and then strike while that fault lasts."""
     first = _draw_step(random, random.choice(WEAKENINGS), layout, False).without("for").without("shard")
@@ -256,22 +366,32 @@ def play(steps: list[Step], uses_porcupine: bool = False) -> Outcome:
         printed_log(world),
         # The smallest maxmemory of a real Pod needs more data than a run can afford.
         patch.object(maxmemory, "MAXMEMORY_SMALLEST_BYTES", 1),
+        programs_in(world) if layout.source else nullcontext(),
         TemporaryDirectory(prefix="redoubt-life-") as claims,
     ):
         try:
-            life = Life(layout, world, Path(claims))
+            group = Group(layout, world, Path(claims)) if layout.sites else None
+            life = group.primary if group else Life(layout, world, Path(claims))
+            if group is None:
+                life.start()
             # A master without a proxy still has its lease, but no client can reach that master.
-            if all(one.name != "stop-proxy" for one in steps):
+            # A master that an administrator has replaced still runs writes, but acknowledges none.
+            if all(one.name not in ("stop-proxy", "promote") for one in steps):
                 life.cluster.invariants.watch_writers()
             for step in steps[1:]:
                 outcome.outputs.append(life.output)
                 log.info("STEP %s", step)
-                perform(life, step)
+                acting = group.primary if group else life
+                acting.output = life.output
+                perform(acting, step)
                 life.output = []
-                active = [one for one in life.disturbances.active() if KINDS[one.step.name].is_fault]
-                outcome.overlap = max(outcome.overlap, len(active))
+                active = [one for peer in life.disturbances.peers for one in peer.active()]
+                outcome.overlap = max(outcome.overlap, sum(KINDS[one.step.name].is_fault for one in active))
             outcome.outputs.append(life.output)
-            end(life, uses_porcupine)
+            if group is None:
+                end(life, uses_porcupine)
+            else:
+                end_group(life, group)
         except Violation as violation:
             outcome.violation = violation
         except AssertionError as error:
@@ -337,4 +457,6 @@ def _drawable(layout: Layout) -> frozenset[str]:
     names = DRAWN
     if layout.reshards:
         names = [*RESHARDING_OPERATIONS, *([*DRAWN, *CHANGES] if layout.may_change else RESHARDING_FAULTS)]
+    if "on" in (layout.administrator, layout.copies) or layout.source:
+        names += [line.split()[0] for story in (*STORIES, "unmanage") for line in story.split(", ")]
     return frozenset(name for name in names if name != "repair" and KINDS[name].applies(layout))

@@ -90,9 +90,8 @@ class Scattered:
     def was_at_risk(self) -> bool:
         """Return whether a fault may have destroyed all storage of a shard."""
         if self.cluster.layout.may_change:
-            return self._was_exposed
-        volumes = self.cluster.layout.volumes
-        is_ephemeral = volumes == "none" or (volumes == "local" and bool(self.cluster.removed))
+            return self._was_exposed or self.cluster.may_lose_volumes()
+        is_ephemeral = self.cluster.layout.volumes == "none" or self.cluster.may_lose_volumes()
         return is_ephemeral and any(map(_stops_members, self.disturbances.history))
 
     def _is_calm(self) -> bool:

@@ -6,19 +6,23 @@ Most steps take these arguments:
 
 - `on` and `shard` name a member, as in `Life.victim`.
 - `scope=zone` widens a fault from the member's machine to its zone.
+- `in` names a site, as in `Group.site`.
 - `for` ends a fault. Without `for`, the fault lasts until `repair`.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import nullcontext, suppress
 from dataclasses import dataclass, field
 from functools import partial
+from itertools import permutations
 from typing import Final
 
 from testbed.simulator.timed import POINTS
+from testbed.simulator.world import NotInTime
 from tests.sim.kubernetes import GRACE_MS, Placed
-from tests.sim.life import changes, faults
+from tests.sim.life import changes, faults, orders, site_steps
 from tests.sim.life.clients import Connection
 from tests.sim.life.disturbances import NEVER, STANDBY, Disturbance, Effect
 from tests.sim.life.faults import begin, on_pods, pods_in_scope
@@ -28,6 +32,7 @@ from tests.sim.life.model import SHAPES
 from tests.sim.life.namespace import STORE
 from tests.sim.life.scattered import KEYS
 from tests.sim.life.script import Step
+from tests.sim.machines import CONTROL_PLANE
 from tests.sim.operator_model import META
 
 EVICT_EVERY_MS: Final = 1_000
@@ -36,8 +41,15 @@ ATTEMPTS_MAX: Final = 3
 # `observe` looks at the acknowledgments of this last period.
 OBSERVED_MS: Final = 2_000
 WAKE_POLL_MS: Final = 100
+SWITCH_WAIT_MS: Final = 6_000
 # The operator has scraped every member and has acted within this time.
 SCRAPE_MS: Final = 11_000
+NEED_OPEN_CLUSTER: Final = ("keys", "slow-write", "slow-command", "recreate", "await")
+# These steps can destroy a copy without the exit of a process.
+DESTRUCTIVE: Final = (
+    *("power-off", "black-out", "lose-node", "shut-down-node"),
+    *("force-delete", "delete-pod", "delete-claims"),
+)
 
 
 # Planned operations.
@@ -152,6 +164,19 @@ def evict_jobs(life: Life, step: Step) -> None:
     life.backups.evict_jobs()
 
 
+# Migrations.
+
+
+def stop_migration(life: Life, step: Step) -> None:
+    """Delete the migration Pod, whose process gets a `signal`."""
+    life.migration.delete_pod(is_graceful=step.word("signal") == "term")
+
+
+def cut_source(life: Life, step: Step) -> None:
+    cuts = {pair for one in life.migration.source.addresses() for pair in permutations((one, CONTROL_PLANE))}
+    life.disturbances.begin(step, Disturbance(Effect.MILD, cuts=cuts))
+
+
 # The workload.
 
 
@@ -200,6 +225,20 @@ def workload(life: Life, step: Step) -> None:
 
 def wait(life: Life, step: Step) -> None:
     life.run(step.number("for"))
+
+
+def await_switch(life: Life, step: Step) -> None:
+    """Wait for the few milliseconds in which a slot or a site changes its writer, and then `for` longer."""
+
+    def is_switching() -> bool:
+        states = [one.node.state for one in life.world.turned.values() if one.node is not None]
+        sites = [one.sites.site for one in states if one.config.site_name]
+        is_moving = any(one.cluster.migrations.is_source_switching() for one in states)
+        return is_moving or any(one.is_handing_over() for one in sites)
+
+    with suppress(NotInTime):
+        life.world.run_until(is_switching, SWITCH_WAIT_MS)
+        life.world.run(step.number("for"))
 
 
 def repair(life: Life, step: Step) -> None:
@@ -253,12 +292,36 @@ def _may_change(layout: Layout) -> bool:
 
 
 def _may_weaken(layout: Layout) -> bool:
-    """The checks of a standby site need a primary site that keeps its data and its topology."""
+    """The checks of a standby site and of the copies need a cluster that keeps its files and its topology."""
+    return layout.may_change and not layout.standby and layout.copies == "off"
+
+
+def _may_lose_replicas(layout: Layout) -> bool:
     return layout.may_change and not layout.standby
 
 
+def _has_administrator(layout: Layout) -> bool:
+    return layout.administrator == "on"
+
+
+def _has_sites(layout: Layout) -> bool:
+    return layout.sites > 0
+
+
+def _has_switches(layout: Layout) -> bool:
+    return _has_administrator(layout) or _has_sites(layout)
+
+
+def _is_audited(layout: Layout) -> bool:
+    return layout.copies == "on"
+
+
 def _has_own_size(layout: Layout) -> bool:
-    return layout.may_change and layout.autoscaling == "off"
+    return layout.may_change and layout.autoscaling == "off" and layout.copies == "off" and not layout.source
+
+
+def _has_source(layout: Layout) -> bool:
+    return layout.source > 0
 
 
 # The table.
@@ -302,6 +365,16 @@ RESTORES: Final[Choices] = {
     "takes": (None, 12_000),
 }
 
+ANY: Final[Choices] = {"on": ("master", "replica", "replica", "replica2", "replica2")}
+MISTAKES: Final[Choices] = {
+    **ANY,
+    "scope": (None, "shard"),
+    "replicas": (None, None, None, 1),
+    "others": (None, "default"),
+    "live": (None, "yes", "yes"),
+}
+# Without `in`, these steps apply to all sites.
+SHARED: Final = ("workload", "repair", "scale")
 MODES: Final = ("none", "rdb", "rdb", "aof", "aof")
 STORAGE: Final[Choices] = {
     "volumes": ("network",),
@@ -339,7 +412,8 @@ KINDS: Final[dict[str, Kind]] = {
         applies=lambda layout: layout.persistence == "aof",
     ),
     "stall-disk": Kind(partial(faults.on_machines, disk="stalled"), MACHINES, 2),
-    "drift": Kind(faults.drift, {**ON, "percent": (-5, 5)}),
+    # A drift leaves the clocks apart for good, and sites need clocks that agree within a second.
+    "drift": Kind(faults.drift, {**ON, "percent": (-5, 5)}, applies=lambda layout: not layout.sites),
     "stop-operator": Kind(partial(faults.on_operator, has_no_leader=True), LASTING, 2),
     "stop-api": Kind(partial(faults.on_operator, api="down"), LASTING),
     "refuse-api-writes": Kind(partial(faults.on_operator, api="read-only"), LASTING),
@@ -367,7 +441,13 @@ KINDS: Final[dict[str, Kind]] = {
     "hibernate": Kind(
         hibernate, {"for": (1_000, 4_000, 4_000)}, 0, False, applies=lambda layout: layout.can_hibernate
     ),
-    "keys": Kind(change_keys, {"do": ("delete", "delete", "set"), "every": (None, 2)}, 0, False, 300),
+    "keys": Kind(
+        change_keys,
+        {"do": ("delete", "delete", "set"), "every": (None, 2)},
+        0,
+        False,
+        applies=lambda layout: not layout.sites,
+    ),
     "fill": Kind(fill, {"percent": (55, 55, 88, 88)}, 0, False, applies=_is_autoscaled),
     "back-up": Kind(back_up, {}, 0, False, applies=_has_schedule),
     "restore": Kind(restore, RESTORES, 0, False, applies=_has_schedule),
@@ -381,7 +461,7 @@ KINDS: Final[dict[str, Kind]] = {
     "set-storage": _change(changes.edit, STORAGE, _has_own_size),
     "set-topology": _change(changes.edit, {"topology": ("Cluster", "Replicated")}, _may_weaken),
     "set-durability": _change(changes.edit, {"durability": DURABILITIES}, _may_weaken),
-    "set-replicas": _change(changes.edit, {"replicas": (0, 1, 1, 2)}, _may_weaken),
+    "set-replicas": _change(changes.edit, {"replicas": (0, 1, 1, 2)}, _may_lose_replicas),
     "set-memory": _change(changes.edit, {"memory": (TINY_MEMORY, "128Mi", "512Mi", "none")}, _has_own_size),
     "restart": _change(changes.restart, {}),
     "revert": _change(changes.revert, {}),
@@ -394,6 +474,37 @@ KINDS: Final[dict[str, Kind]] = {
     "quota": _change(changes.quota, {"room": (0, 0, 1), "for": (None, None, 20_000)}),
     "calm-down": _change(changes.calm_down, {"for": (15_000, 25_000)}, _is_autoscaled),
     "switch-sites": _change(changes.switch_sites, {"for": (1_000, 6_000, 12_000)}, _has_standby),
+    # Only the last family of seeds draws the kinds from here to `await`.
+    "promote": _change(
+        orders.promote, {**ANY, "by": (None, None, "vote", "forced-vote")}, _has_administrator
+    ),
+    "misconfigure": _change(orders.misconfigure, MISTAKES, _has_administrator),
+    "unmanage": _change(orders.unmanage, {}, _has_administrator),
+    "evict": _change(orders.evict, {}, lambda layout: layout.volatile == "on"),
+    "await-switch": _change(await_switch, {"for": (0, 2, 5, 9)}, _has_switches),
+    "black-out": Kind(
+        partial(faults.on_machines, is_off=True),
+        {"on": ("master",), "scope": ("all",), "for": (10, 500, 2_000)},
+        0,
+        applies=_has_administrator,
+    ),
+    "shut-down-node": Kind(partial(faults.lose_node, keeps_node=True), ON, 0, applies=_is_audited),
+    "delete-claims": Kind(faults.delete_claims, {}, 0, applies=lambda layout: layout.reclaim != ""),
+    "flood": _change(site_steps.flood, {}, _is_audited),
+    "cut-site": Kind(
+        site_steps.cut_site,
+        {"on": ("master",), "scope": (None, None, "member"), **LASTING},
+        0,
+        applies=_has_sites,
+    ),
+    "delay-sites": _change(site_steps.delay_sites, {"ms": (1, 40, 150)}, _has_sites),
+    "name-primary": _change(site_steps.name_primary, {"takes": (None, 400, 3_000)}, _has_sites),
+    "force-promotion": _change(site_steps.force_promotion, {}, _has_sites),
+    "cut-over": _change(lambda life, _: life.migration.cut_over(), {}, _has_source),
+    "stop-migration": _change(stop_migration, {"signal": ("term", "kill")}, _has_source),
+    "cut-source": _change(cut_source, {"for": (500, 4_000, 9_000)}, _has_source),
+    "switch-source": _change(lambda life, _: life.migration.switch_source(), {}, _has_source),
+    "kill-source": _change(lambda life, _: life.migration.kill_source(), {}, _has_source),
     "await": Kind(changes.await_verdict, weight=0, is_fault=False),
     "workload": Kind(workload, weight=0, is_fault=False),
     "wait": Kind(wait, weight=0, is_fault=False),
@@ -403,12 +514,24 @@ KINDS: Final[dict[str, Kind]] = {
 
 def perform(life: Life, step: Step) -> None:
     """Run one step. A step whose victim does not exist does nothing."""
+    sites = [life]
+    if life.group is not None and (step.word("in") or step.name in SHARED):
+        sites = [life.group.site(step.word("in"))] if step.word("in") else life.group.sites
+    for site in sites:
+        site.output = life.output
+        _perform_at(site, step.without("in"))
+
+
+def _perform_at(life: Life, step: Step) -> None:
     kind = KINDS[step.name]
+    if life.is_migrating and step.name in NEED_OPEN_CLUSTER:
+        return
     life.clients.follow_slots()
     life.audit.sample()
-    if not kind.has_victim:
-        kind.run(life, step)
-    elif victim := life.victim(step):
-        kind.run(life, step, victim)
-    if step.name in ("power-off", "lose-node", "force-delete", "delete-pod"):
+    with life.copies.excused() if life.copies is not None and kind.is_fault else nullcontext():
+        if not kind.has_victim:
+            kind.run(life, step)
+        elif victim := life.victim(step):
+            kind.run(life, step, victim)
+    if step.name in DESTRUCTIVE:
         life.audit.note_destruction()

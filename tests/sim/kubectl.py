@@ -1,0 +1,54 @@
+"""A person's kubectl for the model of Kubernetes, which runs the commands that the hints suggest."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import replace
+from typing import Any, Final
+
+from tests.sim.kubernetes import Kubernetes
+
+COMMAND: Final = re.compile(r"`kubectl ([^`]+)`")
+
+
+def commands_in(blockers: Iterable[Mapping[str, Any]]) -> Iterator[tuple[str, bool]]:
+    """Yield each suggested command, and whether its hint warns that the command can lose data."""
+    for blocker in blockers:
+        for command in COMMAND.findall(blocker["hint"]):
+            yield command, "Warning" in blocker["hint"] and not command.startswith("taint")
+
+
+def run_kubectl(kubernetes: Kubernetes, command: str) -> bool:
+    """Return whether the command applies to an object."""
+    match command.split():
+        case ["taint", "node", node, _]:
+            named = [one for one in kubernetes.nodes.values() if node in (one.name, "NODE")]
+            down = [one for one in named if not one.is_ready and not one.is_out_of_service]
+            for one in down:
+                kubernetes.taint(one.name)
+            return bool(down)
+        case ["delete", "pod", name, *_] if name in kubernetes.pods:
+            if (node := kubernetes.nodes.get(kubernetes.pods[name].pod.node)) and not node.is_ready:
+                kubernetes.taint(node.name)  # No kubelet would confirm the deletion.
+            kubernetes.delete(name, 0)
+        case ["delete", "pvc", name] if name in kubernetes.volumes:
+            kubernetes.delete_claim(name)
+        case ["label", "pvc", name, _] if name in kubernetes.volumes:
+            claim, disk = kubernetes.volumes[name]
+            kubernetes.volumes[name] = (replace(claim, is_retired=True), disk)
+        case ["exec", name, "--", "rm", *paths] if name in kubernetes.pods:
+            disk = kubernetes.pods[name].disk
+            for path in [one for one in disk if f"/data/{one.rpartition('/')[2]}" in paths]:
+                del disk[path]
+        case _:
+            return False
+    kubernetes.changes += 1
+    return True
+
+
+def disk_of(kubernetes: Kubernetes, row: Mapping[str, str]) -> dict[str, bytes]:
+    """Return the files of a row of `status.keptCopies`."""
+    if row.get("claim") in kubernetes.volumes:
+        return kubernetes.volumes[row["claim"]][1]
+    return kubernetes.pods[row["pod"]].disk if row.get("pod") in kubernetes.pods else {}

@@ -1,0 +1,246 @@
+"""Two or three sites, for the runs with `sites`. Each is a `Life`, so every step can hit every site.
+
+The sites share the journals, and each member's client keeps trying to write. `in=standby` or `in=standby2`
+sends a step to another site than the primary. `group_ending.py` judges the losses. During the run:
+
+- Two sites never accept writes at once, unless a forced promotion has left an old primary behind.
+- The standbys follow without a person's help, unless the faults have exposed a whole shard.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field, replace
+from itertools import combinations, product
+from pathlib import Path
+from typing import Final
+
+from redoubt.cluster.slots import key_slot
+from redoubt.data.keyspace.digest import dataset_digest
+from redoubt_operator.model.names import ACCEPT_STALE, ANNOTATION_FORCE_PROMOTION, ANNOTATION_RESYNC
+from testbed.simulator.hosts import Host
+from testbed.simulator.world import CLIENT_PORT, World
+from tests.sim.invariants import writable_slots
+from tests.sim.life.audit import Audit
+from tests.sim.life.disturbances import NEVER, Effect
+from tests.sim.life.layout import Layout, sites_of
+from tests.sim.life.life import FORM_MS_MAX, SAMPLE_MS, Life
+from tests.sim.life.model import Journal, Write
+from tests.sim.life.script import Violation
+from tests.sim.life.volumes import SizedWorld
+
+ROLES: Final = ("primary", "standby", "standby2")
+DELAY_MS: Final = 40  # Half of the round-trip time between two regions.
+RESYNC_EVERY_MS: Final = 2_000
+
+
+class SiteAudit(Audit):
+    """Judges only the writes that its own site has acknowledged."""
+
+    def may_lose(self, write: Write) -> bool:
+        """Return whether a single failover at this site may lose a write."""
+        is_safe = write in self._replicated or write.sent_ms >= self._synchronous_ms
+        return not is_safe and self._was_at_risk(write)
+
+    def has_witnessed(self, write: Write) -> bool:
+        return write in self._witnessed and write not in self._replicated
+
+    def _sample_dropped(self, journal: Journal) -> None:
+        """The diverged file may be on another member of the shard, where `Copies` finds it."""
+
+
+class Site(Life):
+    """One site, without the promises of a single cluster."""
+
+    audit: SiteAudit
+    audit_type = SiteAudit
+
+    @property
+    def name(self) -> str:
+        return self.layout.site_names[self.layout.site]
+
+    @property
+    def status(self) -> dict:
+        return self.cluster.kubernetes.status.get("sites") or {}
+
+    def owner_of(self, journal: Journal) -> int | None:
+        return self.cluster.shard_of(key_slot(journal.key))
+
+    def stored(self, on_all_members: bool = False) -> set[Write]:
+        """Return the acknowledged writes that the masters have now."""
+        found = set()
+        for journal in self.clients.journals:
+            if (shard := self.owner_of(journal)) is not None:
+                members = self.cluster.members[shard] if on_all_members else [self.cluster.master_of(shard)]
+                histories = [self.audit.history_of(one, journal) for one in members]
+                found |= {one for one in journal.acknowledged if all(map(one.is_in, histories))}
+        return found
+
+    def digests(self) -> list[bytes]:
+        masters = filter(None, map(self.cluster.master_of, range(len(self.cluster.members))))
+        shards = [self.cluster.cluster(one).state.keyspaces for one in masters]
+        return sorted(dataset_digest(keyspaces) for keyspaces in shards if len(keyspaces[0]))
+
+    def is_exposed(self) -> bool:
+        """Return whether the faults may have left a shard without a current member."""
+        faults = [
+            one
+            for one in self.disturbances.unsettled()
+            if one.effect in (Effect.PROCESS, Effect.MACHINE, Effect.LAG)
+            or one.step.name in ("delete-pod", "drain")
+        ]
+        if len(faults) != 1:
+            return bool(faults)
+        is_alone = self.layout.replicas == 0 or any(one.is_change for one in self.disturbances.unsettled())
+        shards = [address.split(".")[2] for address in faults[0].victims]
+        return is_alone or len(set(shards)) < len(shards)
+
+
+@dataclass(eq=False)
+class Promotion:
+    """A request for a forced promotion."""
+
+    site: Site
+    request: str
+    began_ms: int
+    safe: set[Write]  # on all members of the promoted site
+    at_stake: set[Write]  # at the old primary
+    owners: dict[Journal, int | None] = field(default_factory=dict)  # when the promotion was done
+    is_decided: bool = False
+    ended_ms: int = NEVER  # when all sites had the same primary again
+
+
+class Group:
+    """The sites, their links and the person who names the primary. The first site is the first primary."""
+
+    def __init__(self, layout: Layout, world: SizedWorld, claims: Path) -> None:
+        self.world, self.delay_ms = world, DELAY_MS
+        self.primary = first = Site(layout, world, claims)  # as the person has last decided
+        others = [Site(replace(layout, site=at), world, claims, first) for at in range(1, layout.sites)]
+        self.sites = [first, *others]
+        self.promotions: list[Promotion] = []
+        self.exposed_ms = 0  # When a site was last exposed.
+        self._calm_ms = 0  # When all sites were last linked, without a disturbance.
+        self.have_lacked: set[Site] = set()  # The sites that lacked a write when they reported a loss.
+        self._named = dict.fromkeys(self.sites, first.name)  # spec.sites.primary
+        for site in self.sites:
+            site.group, site.disturbances.peers = self, [one.disturbances for one in self.sites]
+            site.clients.on_failure = lambda what: None
+        self._sample()
+        world.run_until(lambda: not world.turned and self.has_one_primary(), FORM_MS_MAX, "the sites link")
+        first.load()
+        world.watchers.append(self._check_one_writer)
+        for site in self.sites:
+            site.clients.set_workload("busy", ["plain"])
+        world.run(2 * SAMPLE_MS)
+
+    def site(self, role: str) -> Site:
+        return [self.primary, *self.standbys()][min(ROLES.index(role), len(self.sites) - 1)]
+
+    def standbys(self) -> list[Site]:
+        return [one for one in self.sites if one is not self.primary]
+
+    def site_of(self, write: Write) -> Site:
+        return self.sites[int(write.member.split(".")[1]) - 1]
+
+    def has_one_primary(self) -> bool:
+        """Return whether every site is Ready, and is linked to the site that the person wants."""
+        return all(
+            (one.status.get("primary"), one.status.get("link")) == (self.primary.name, "Up")
+            and one.cluster.holds("Ready")
+            for one in self.sites
+        )
+
+    def name_primary(self, primary: Site, delay_ms: int = 0) -> None:
+        """Set `spec.sites.primary` at one site after the other."""
+        self.primary, random = primary, primary.cluster.random
+
+        def edit(site: Site) -> None:
+            self._named[site] = self.primary.name
+            self._refresh()
+
+        for number, site in enumerate(random.sample(self.sites, len(self.sites))):
+            self.world.after(number * delay_ms, lambda site=site: edit(site))
+
+    def is_forcing(self) -> bool:
+        return bool(self.promotions) and self.promotions[-1].ended_ms == NEVER
+
+    def force(self, site: Site) -> None:
+        """Request a forced promotion. The other sites keep their specs until the promotion is done."""
+        request = f"{site.status['epoch']} {self.world.now_ms} {ACCEPT_STALE}"
+        safe, at_stake = site.stored(on_all_members=True), self.primary.stored()
+        self.promotions.append(Promotion(site, request, self.world.now_ms, safe, at_stake))
+        self._named[site] = site.name
+        self._refresh()
+        site.cluster.annotate(ANNOTATION_FORCE_PROMOTION, request)
+
+    def _sample(self) -> None:
+        self.world.after(SAMPLE_MS, self._sample)
+        self._refresh()
+        for site in (*self.standbys(), self.primary):  # The journals follow the slots of the last site.
+            site.follow()
+            if site.is_exposed():
+                self.exposed_ms = self.world.now_ms
+            if site not in self.have_lacked and site.cluster.holds("DataLost"):
+                stored = site.stored()
+                if any(not stored.issuperset(one.acknowledged) for one in site.clients.journals):
+                    self.have_lacked.add(site)
+        if self.has_one_primary() and not any(one.disturbances.unsettled() for one in self.sites):
+            self._calm_ms = self.world.now_ms
+        self.primary.copies.sample()
+        if self.is_forcing():
+            self._follow_promotion(self.promotions[-1])
+        else:
+            self._follow_hints()
+
+    def _refresh(self) -> None:
+        """Give the operators the current addresses, because the simulation has no load balancers."""
+        members = {one.name: one.cluster.addresses() for one in self.sites}
+        addresses = {name: [f"{at}:{CLIENT_PORT}" for at in own] for name, own in members.items()}
+        for site in self.sites:
+            if (sites := sites_of(addresses, self._named[site], site.layout)) != site.cluster.manifest[
+                "sites"
+            ]:
+                site.cluster.edit(sites=sites)
+        pairs = (pair for two in combinations(members.values(), 2) for pair in product(*two))
+        self.world.delays_ms = dict.fromkeys(map(frozenset, pairs), self.delay_ms)
+
+    def _follow_promotion(self, promotion: Promotion) -> None:
+        site, row = promotion.site, promotion.site.status.get("lastPromotion", {})
+        if not promotion.is_decided:
+            if row.get("request") == promotion.request and row["result"] != "Accepted":
+                promotion.is_decided = True
+                promotion.owners = {one: site.owner_of(one) for one in site.clients.journals}
+                self.name_primary(site if site.status["primary"] == site.name else self.primary)
+            return
+        terms = {(one.status.get("primary"), one.status.get("epoch")) for one in self.sites}
+        if len(terms) == 1 and not any(map(self._accepts_writes, self._hosts(self.standbys()))):
+            promotion.ended_ms = self.world.now_ms
+
+    def _follow_hints(self) -> None:
+        """Give up the data that only a standby has, and withdraw a request that the operator ignores."""
+        for site in self.sites:
+            cluster = site.cluster
+            if cluster.condition("PrimarySiteApplied")["reason"] == "StaleRequest":
+                self.name_primary(site)
+            for blocker in (
+                cluster.blockers() if cluster.holds("Stalled") and site is not self.primary else ()
+            ):
+                if ANNOTATION_RESYNC in blocker["hint"]:
+                    if self.exposed_ms <= self._calm_ms:
+                        raise Violation("standby", f"site {site.name} needs a person: {blocker['evidence']}")
+                    cluster.annotate(ANNOTATION_RESYNC, str(self.world.now_ms // RESYNC_EVERY_MS))
+
+    def _check_one_writer(self, world: World) -> None:
+        for host in world.turned.values():
+            if self._accepts_writes(host) and not self.is_forcing():
+                others = [one for one in self.sites if host.address not in one.cluster.addresses()]
+                if other := next(filter(self._accepts_writes, self._hosts(others)), None):
+                    raise Violation("one master", f"{host.address} and {other.address} accept writes at once")
+
+    def _hosts(self, sites: list[Site]) -> list[Host]:
+        return [host for one in sites for at in one.cluster.addresses() if (host := self.world.hosts.get(at))]
+
+    def _accepts_writes(self, host: Host) -> bool:
+        if host.node is None or host.is_frozen or host.node.state.replication.is_standby:
+            return False
+        return writable_slots(host.node.state.cluster, host.clock.read(self.world.now_ms)) != 0

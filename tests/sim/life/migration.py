@@ -1,0 +1,167 @@
+"""A migration from running servers. `redoubt-follow` and the planner are the real code.
+
+The clients write to the source until the cutover. The faults hit the source, the target and the tool.
+
+- A cutover succeeds, or the cluster becomes Ready, only if the target has exactly the data of the source.
+- From then on, the source acknowledges no write.
+- After the repair, a cutover succeeds without a person's help.
+
+The source loses no write in its own faults. The operator does not read the progress of the migration Pod.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+from pathlib import Path
+from typing import Any, Final
+
+from redoubt.cluster.slots import SLOTS, key_slot
+from redoubt.follow import program
+from redoubt_operator.model.names import restore_pod_name
+from testbed.simulator.programs import Program
+from testbed.simulator.world import CLIENT_PORT
+from tests.sim.job_pods import local_arguments, note_exit
+from tests.sim.life.audit import Audit
+from tests.sim.life.clients import PAUSE_MS, Clients
+from tests.sim.life.logs import log
+from tests.sim.life.model import Journal
+from tests.sim.life.script import Violation
+from tests.sim.machines import CONTROL_PLANE
+from tests.sim.operator_model import META
+from tests.sim.shards import Shards
+
+RESULT_KEY: Final = b"redoubt:follow"
+POD: Final = restore_pod_name(META.name)
+RESTART_MS: Final = 500
+RETRY_MS: Final = 2_000
+POLL_MS: Final = 50
+# The applications keep trying the source for this long after the cutover.
+LINGER_MS: Final = 3_000
+
+
+class Migration:
+    """The source, the kubelet of the migration Pod, and the person who runs the cutover."""
+
+    def __init__(self, clients: Clients, audit: Audit, folder: Path) -> None:
+        self.clients, self.audit, self._report = clients, audit, folder / "report"
+        self.cluster, self.world, layout = audit.cluster, audit.world, audit.cluster.layout
+        protocol = "yes" if layout.source > 1 else "no"  # Without it, a shard answers as a single server.
+        config = {"await_role": "no", "appendonly": "yes", "cluster_protocol": protocol}
+        self.source = Shards(layout.seed, layout.source, 1, self.world, **config)
+        self.source.invariants.prefix = "10.0."
+        self._done_ms = 0
+        self._pod: dict[str, Any] | None = None
+        self._follower: Program | None = None
+        self._cutover: Program | None = None
+        clients.is_held = True
+        self.world.after(0, self._poll)
+        for journal in clients.journals:
+            self.world.after(PAUSE_MS[1], partial(self._write, journal))
+
+    @property
+    def is_done(self) -> bool:
+        return self._done_ms > 0
+
+    def master_of(self, journal: Journal) -> str:
+        return self.source.master_of(key_slot(journal.key) * self.source.shards // SLOTS)
+
+    # Steps.
+
+    def cut_over(self) -> None:
+        if self._cutover is None and not self.is_done:
+            self._cutover = self._run(["cutover", "--to", f"{META.name}:{CLIENT_PORT}"])
+
+    def delete_pod(self, is_graceful: bool) -> None:
+        """Delete the migration Pod, even if the operator has not read its result."""
+        if self._follower is not None and is_graceful:
+            self._follower.terminate()
+        else:
+            self.cluster.kubernetes.jobs.pop(POD, None)
+            self.cluster.kubernetes.changes += 1
+
+    def switch_source(self) -> None:
+        if connection := self.clients.connect(self.source.master_of(0)):
+            connection.send([[b"REDOUBT", b"HANDOVER"]], lambda _: connection.close())
+
+    def kill_source(self) -> None:
+        """Crash a master of the source. The manual warns that this reopens a source that is being closed."""
+        if self._cutover is None and not self.is_done and self.source.is_healthy():
+            self.world.kill(master := self.source.master_of(0))
+            self.world.after(RESTART_MS, partial(self.world.start, master))
+
+    def finish(self, limit_ms: int) -> None:
+        """Repeat the cutover until it succeeds."""
+        end_ms = self.world.now_ms + limit_ms
+        while not self.is_done:
+            if self.world.now_ms > end_ms:
+                restore = self.cluster.kubernetes.status.get("restore")
+                raise Violation("migration", f"no cutover succeeds: {restore} {self.cluster.describe()}")
+            self.cut_over()
+            self.world.run(RETRY_MS)
+
+    # The checks.
+
+    def _poll(self) -> None:
+        self.world.after(POLL_MS, self._poll)
+        self._run_pod()
+        cutover = self._cutover
+        if cutover is not None and cutover.exit_code is not None:
+            self._cutover = None
+            log.info("redoubt-follow cutover: %s", cutover.output.getvalue().strip())
+            if cutover.exit_code == 0:
+                self._check_cutover("the cutover has succeeded")
+        if self.cluster.holds("Ready"):
+            self._check_cutover("the cluster is Ready")
+
+    def _check_cutover(self, claim: str) -> None:
+        if self.is_done:
+            return
+        self._done_ms, self.clients.is_held = self.world.now_ms, False
+        self.clients.active_since_ms = self.world.now_ms
+        # The migration has restored what the target lost before, but the status keeps its report.
+        self.audit.is_loss_accepted |= self.cluster.holds("DataLost")
+        for journal in self.clients.journals:
+            wanted = max((self.audit.history_of(one, journal) for one in self.source.addresses()), key=len)
+            holders = [
+                one for one in self.cluster.addresses() if self.audit.history_of(one, journal) == wanted
+            ]
+            if not holders or journal.check_history(wanted):
+                raise Violation("migration", f"{claim}, but the target lacks writes of {journal.key!r}")
+
+    def _write(self, journal: Journal) -> None:
+        if self.is_done and self.world.now_ms > self._done_ms + LINGER_MS:
+            return
+        self.world.after(self.clients.random.randint(*PAUSE_MS), partial(self._write, journal))
+        if self.clients.mode == "idle" or not (connection := self.clients.connect(self.master_of(journal))):
+            return
+        was_done = self.is_done
+
+        def finish(is_acknowledged: bool) -> None:
+            connection.close()
+            if is_acknowledged and was_done:
+                raise Violation("migration", f"{connection.address} acknowledges a write after the cutover")
+
+        connection.needs_library = True
+        self.clients.request(connection, journal, finish)
+
+    # The processes.
+
+    def _run_pod(self) -> None:
+        kubernetes, follower = self.cluster.kubernetes, self._follower
+        pod = kubernetes.jobs.get(POD)
+        if follower is not None and (pod is not self._pod or follower.exit_code is not None):
+            follower.kill()
+            log.info("redoubt-follow start: %s", follower.output.getvalue().strip())
+            note_exit(self._pod, follower.exit_code, self._report)
+            self._follower = None
+            kubernetes.changes += 1
+        if self._follower is None and pod is not None and "status" not in pod:
+            self._pod, self._follower = pod, self._run(local_arguments(pod, self._report))
+
+    def _run(self, words: list[str]) -> Program:
+        return Program(self.world, CONTROL_PLANE, lambda: program.run(words, {}), self._resolve)
+
+    def _resolve(self, address: str) -> list[str]:
+        """Resolve the names of the cluster's Services."""
+        members = [f"{one}:{CLIENT_PORT}" for one in self.cluster.addresses()]
+        return (members if address.startswith(META.name) else []) or [address]
