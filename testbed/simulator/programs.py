@@ -35,7 +35,12 @@ SLEEP_S_MIN: Final = 0.01
 # A thread that computes for this long in real time has missed a replaced call.
 HANG_S: Final = 60
 
-_running: Final = threading.local()  # `program` is the program of the current thread.
+
+class _Running(threading.local):
+    program: Program  # of the current thread
+
+
+_running: Final = _Running()
 _programs: Final[list[Program]] = []
 
 
@@ -200,7 +205,11 @@ class Thread:
         self._target, self._ended = target, Event()
 
     def start(self) -> None:
-        _running.program.spawn(lambda: (self._target(), self._ended.set()))
+        _running.program.spawn(self._run)
+
+    def _run(self) -> None:
+        self._target()
+        self._ended.set()
 
     def join(self) -> None:
         self._ended.wait()

@@ -11,7 +11,6 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from redoubt.resp.replies import ErrorReply
 from redoubt_operator.model import actions as do
 from redoubt_operator.resource.spec import ClusterSpec, read_spec
 from testbed.simulator.world import World
@@ -108,23 +107,6 @@ class Managed(Stage):
         return any(one["status"] == "True" and f"shard {shard} " in one["message"] for one in told)
 
     # Writes and permitted losses.
-
-    def try_write(self, shard: int, replicas: int) -> bool:
-        """Try one write without retrying. The write counts once `replicas` replicas have acknowledged it."""
-        address = self.master_of(shard)
-        if not address:
-            self.world.run(20)
-            return False
-        key, value = self.key_of(shard)
-        reply = self.client.ask(address, "SET", key, value, limit_ms=100)
-        if reply is None or isinstance(reply, ErrorReply):
-            return False
-        if replicas:
-            count = self.client.ask(address, "WAIT", replicas, 100, limit_ms=200)
-            if not isinstance(count, int) or count < replicas:
-                return False
-        self.acknowledged[key] = value
-        return True
 
     def expose(self, addresses: list[str]) -> None:
         """Exempt the keys that have no copy once these processes and all terminating Pods are gone."""

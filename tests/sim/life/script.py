@@ -7,7 +7,7 @@ Each line has the name of a step and its arguments, such as `power-off on=master
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
@@ -49,10 +49,6 @@ def parse_step(line: str) -> Step:
     name, *words = line.split()
     pairs = [word.partition("=") for word in words]
     return Step(name, {key: _value(text) for key, _, text in pairs})
-
-
-def format_steps(steps: Iterable[Step]) -> str:
-    return "\n".join(map(str, steps))
 
 
 def _value(text: str) -> str | int:
