@@ -98,6 +98,7 @@ class Bus(LinkOwner):
         # Header fields that do not come from the topology.
         self.mark_flags = 0
         self.is_paused_for_failover = False
+        self._announced_offset = 0
         self.state_is_ok = False
         # Set in managed mode until the node has a role. Headers then claim no slots.
         self.hides_slots = False
@@ -365,7 +366,7 @@ class Bus(LinkOwner):
             message.slots &= ~topology.granted()
         if myself.is_replica and myself.master is not None:
             message.master_id = myself.master.node_id
-        message.offset = self.state.replication.offset
+        message.offset = self._offset_to_announce()
         message.state_is_ok = self.state_is_ok
         message.mflags = messages.EXTENSIONS if kind in (messages.PING, messages.PONG, messages.MEET) else 0
         if myself.is_master and self.is_paused_for_failover:
@@ -379,6 +380,17 @@ class Bus(LinkOwner):
         message.voters_version = topology.voters_version
         message.known_nodes = len(topology.nodes)
         return message
+
+    def _offset_to_announce(self) -> int:
+        """Long work holds back the earlier writes of its iteration, and their replies.
+
+        A master therefore repeats its previous offset meanwhile. Otherwise its replicas would count as stale,
+        and would replace their links. The offset for a switchover must include every write.
+        """
+        is_busy_master = self.state.dispatcher.long_work.depth > 0 and self.topology.myself.is_master
+        if not is_busy_master or self.is_paused_for_failover:
+            self._announced_offset = self.state.replication.offset
+        return self._announced_offset
 
     def send(self, link: BusLink, message: Message, now_ms: int) -> None:
         """Send a message on a link. Do nothing if the link is not connected."""
