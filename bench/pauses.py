@@ -131,7 +131,8 @@ def eviction(node: Node, link: Link) -> Pauses:
 def compaction(node: Node) -> Pauses:
     """Time each slice of a pass that returns free pages and compacts the heap."""
     slices = Pauses()
-    reclaim = Reclaim(node.state, clock_us, gain_bytes_min=0)
+    reclaim = Reclaim(node.state, clock_us, node.governor.levels, is_early=False)
+    reclaim.is_urgent = True
     while slices.timed(reclaim.run_slice):
         pass
     return slices

@@ -1,6 +1,7 @@
 """A compaction leaves every type of value as it was, and empties the sparse slabs."""
 
 import gc
+from random import Random
 
 import pytest
 
@@ -106,6 +107,39 @@ def test_the_gaps_that_deleted_data_leaves_between_other_data_are_closed(name):
     compact(harness)
     # The objects of pytest cannot move, and each of their slabs can be chosen in place of one that could.
     assert not is_moving or sparse_bytes() - 2 * baseline < max(gaps / 10, 300_000) < gaps
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_values_of_mixed_sizes_move_between_writes_and_the_steps_of_a_snapshot(seed):
+    random, harness, model = Random(seed), Harness("--rdbcompression", "no"), {}
+    client, noise, moved_before = harness.connect(), random.randbytes(1 << 20), heap.moved_bytes()
+
+    def write():
+        key, start = b"%d" % random.randrange(8000), random.randrange(1000)
+        value = noise[start : start + int(1500 * random.lognormvariate(0, 1))]
+        command = random.choice(["SET", "SET", "APPEND"])
+        client.ask(command, key, value)
+        model[key] = model.get(key, b"") + value if command == "APPEND" else value
+
+    def contents(reader):
+        return {key: reader.ask("GET", key) for key in reader.ask("KEYS", "*")}
+
+    def between_steps():
+        if random.random() < 0.1:
+            write()
+        if random.random() < 0.01:
+            harness.advance(1)
+
+    for _ in range(6000):
+        write()
+    client.ask("DEL", *(doomed := random.sample(list(model), len(model) * 2 // 3)))
+    model = {key: model[key] for key in model.keys() - set(doomed)}
+    saved = dict(model)
+    client.ask("BGSAVE")
+    compact(harness, between_steps)
+    harness.advance(1000)
+    assert heap.is_consistent() and (heap.moved_bytes() - moved_before > 100_000) == is_compiled(heap)
+    assert contents(client) == model and contents(Harness(files=dict(harness.files)).connect()) == saved
 
 
 def test_a_sorted_set_finds_its_long_members_after_they_have_moved():

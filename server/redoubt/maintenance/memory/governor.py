@@ -92,6 +92,8 @@ class Governor(Budget):
         self._settled_overhead = 0
         self._settled_bytes = 0
         self._quiet_until_ms = 0
+        # The last pass cut its pause short, and may have left the compaction to a regular pass.
+        self._was_early = False
         self._shedding_until_ms = 0
         # When all clients were last measured, which takes too long to repeat within a millisecond.
         self._shed_clients_ms = 0
@@ -151,7 +153,7 @@ class Governor(Budget):
             self.check()
             taken = self.real_bytes + self.reserved_bytes
             self._relax(taken)
-            if taken > self.levels.reclaim and self.state.now_ms >= self._quiet_until_ms:
+            if (taken > self.levels.reclaim or self._was_early) and self.state.now_ms >= self._quiet_until_ms:
                 self._begin_pass()
         else:
             self.state.scripting.limit_memory(UNLIMITED_BYTES)
@@ -280,7 +282,7 @@ class Governor(Budget):
         state = self.state
         self.phase = phase
         if self.reclaim is None and phase not in (IDLE, WAITING):
-            self.reclaim = Reclaim(state, self.clock_us, self.levels.step)
+            self.reclaim = Reclaim(state, self.clock_us, self.levels, state.now_ms < self._quiet_until_ms)
             self._pass_data_bytes = data_bytes(state)
             self._pass_real_bytes_min = self.real_bytes
         holds_writes = phase not in (IDLE, BACKGROUND)
@@ -333,6 +335,7 @@ class Governor(Budget):
         was_deciding = self.phase == DECIDING and data_bytes(state) > self._pass_data_bytes - self.levels.step
         self.reclaim = None
         self._enter(WAITING if self.holds_writes else IDLE)
+        self._was_early = reclaim.is_early
         self._quiet_until_ms = state.now_ms + max(PAUSE_MS_MIN, PAUSE_FACTOR * reclaim.spent_us // 1000)
         if not self.limit_bytes:
             return

@@ -14,12 +14,15 @@ The cheapest step comes first:
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from redoubt.data.keyspace.compaction import Compaction
 from redoubt.data.keyspace.memory import release_slice
 from redoubt.data.native.memory import heap
 from redoubt.data.time_slice import TimeSlice
+from redoubt.hooks.memory import UNLIMITED_BYTES
+from redoubt.maintenance.memory.levels import Levels
 
 if TYPE_CHECKING:
     from redoubt.state.server import ServerState
@@ -34,11 +37,14 @@ SLABS_VISITED: Final = 1024
 class Reclaim:
     """A running pass."""
 
-    def __init__(self, state: ServerState, clock_us: Callable[[], int], gain_bytes_min: int) -> None:
-        """The heap is compacted only if that promises at least `gain_bytes_min`."""
+    def __init__(
+        self, state: ServerState, clock_us: Callable[[], int], levels: Levels, is_early: bool
+    ) -> None:
+        """`is_early` means that pressure has cut short the pause after the previous pass."""
         self.state = state
         self.clock_us = clock_us
-        self.gain_bytes_min = gain_bytes_min
+        self.levels = levels
+        self.is_early = is_early
         self.spent_us = 0
         # Set while values move. Clearing it ends the walk early, which returns the gain so far.
         self.is_compacting = False
@@ -56,7 +62,7 @@ class Reclaim:
         return has_more
 
     def _all_steps(self) -> Iterator[None]:
-        self.state.scripting.collect_garbage(self.gain_bytes_min)
+        self.state.scripting.collect_garbage(self.levels.step)
         while self.is_urgent and self.state.search.free_step():
             yield
         yield from release_steps(self.state, self.clock_us)
@@ -65,10 +71,30 @@ class Reclaim:
             yield
 
     def _compact_heap(self) -> Iterator[None]:
-        yield from _for_all_slabs(heap.count_slabs, SLABS_VISITED)
-        if heap.sparse_bytes() < self.gain_bytes_min:
-            return
-        yield from _for_all_slabs(heap.choose_sparse, SLABS_VISITED)
+        """Walk over the data once. Without room for all copies, waiting writers need further walks."""
+        sparse_bytes_max = UNLIMITED_BYTES
+        while True:
+            yield from _for_all_slabs(heap.count_slabs, SLABS_VISITED)
+            sparse_bytes = heap.sparse_bytes()
+            if not self._gain_bytes_min() <= sparse_bytes < sparse_bytes_max:
+                return
+            yield from self._empty_sparse_slabs()
+            if not self.is_urgent:
+                return
+            sparse_bytes_max = sparse_bytes - self.levels.step // 2
+
+    def _gain_bytes_min(self) -> int:
+        """Return the gain that is worth a walk. Without pressure, new values may still fill the gaps."""
+        if self.is_urgent or self._taken_bytes() > self.levels.reclaim:
+            return self.levels.step
+        return UNLIMITED_BYTES if self.is_early else self.levels.margin
+
+    def _taken_bytes(self) -> int:
+        return self.state.process.unreclaimable_bytes() + self.state.memory.reserved_bytes
+
+    def _empty_sparse_slabs(self) -> Iterator[None]:
+        room_bytes = max(self.levels.units - self._taken_bytes(), 0)
+        yield from _for_all_slabs(partial(heap.choose_sparse, room_bytes), SLABS_VISITED)
         self.is_compacting = True
         keyspaces = self.state.keyspaces + self.state.replication.side_keyspaces()
         compaction = Compaction(

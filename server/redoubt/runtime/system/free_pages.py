@@ -5,8 +5,8 @@ and a `free` that joins a large free block to the end of the heap. This module d
 of the first, it allocates the free blocks with `malloc`, largest first. Nothing else can use those blocks, so
 their pages can be dropped gradually. Finally, all blocks are freed again.
 
-The slab heap (`redoubt.data.native.memory.heap`) returns its free pages first. Python's arenas and other C
-libraries release their own memory. Sources: mallopt(3), malloc_trim(3), madvise(2), proc(5).
+The server's own heap (`redoubt.data.native.memory.heap`) returns its free pages first. Python's arenas and
+other C libraries release their own memory. Sources: mallopt(3), malloc_trim(3), madvise(2), proc(5).
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ BORROWED_BYTES: Final = [64 << 20, 8 << 20, 1 << 20, 128 << 10, 32 << 10, 12 << 
 BLOCK_HEADER_BYTES: Final = 16
 # One huge page, which then need not be split.
 DROPPED_BYTES_MAX: Final = 2 << 20
-# Splits a huge page now, instead of in a page fault at the cgroup's limit. See `heap_slabs.pxi`.
+# Splits a huge page now, instead of in a page fault at the cgroup's limit. See `heap_space.pxi`.
 MADV_COLD: Final = 20
 SLABS_RELEASED: Final = 8
 SLICE_US: Final = 200

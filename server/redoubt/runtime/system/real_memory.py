@@ -66,7 +66,7 @@ class RealMemory:
         return resident, resident - file_backed + self._others_bytes
 
     def govern(self, limit_bytes: int, counts_cgroup: bool) -> None:
-        """Use the slab heap while there is a limit, and measure the rest of the cgroup."""
+        """Use the server's own heap while there is a limit, and measure the rest of the cgroup."""
         if (limit_bytes > 0) != self._is_governed:
             self._is_governed = limit_bytes > 0
             if heap.enable(self._is_governed) != self._is_governed and BUILD == "compiled":

@@ -1,14 +1,18 @@
-"""A slab allocator for all of Python's objects, whose sparse pages can be emptied and returned.
+"""An allocator for all of Python's objects, whose sparse pages can be emptied and returned.
 
 Neither CPython's allocator nor glibc can tell which pages are sparse, so neither can be compacted. A server
-with a hard memory limit therefore enables this heap. A slab holds blocks of one size. Blocks above 32 KiB
-stay with glibc, where every gap consists of whole pages that `redoubt.runtime.system.free_pages` can return.
+with a hard memory limit therefore enables this heap.
 
-A compaction has four steps, of which the first, third and fourth run in time slices:
+    size             place    layout
+    up to 512 bytes  slab     32 KiB with blocks of one size
+    up to 1 MiB      region   4 MiB with blocks of any size, which merge when they are freed
+    larger           glibc    `redoubt.runtime.system.free_pages` returns the gaps, which are whole pages
+
+A compaction has four steps, each of which runs in time slices. The functions treat regions like slabs.
 
 1. `release_pages` returns the pages without a live block, and `count_slabs` counts how full the slabs are.
 2. `choose_sparse` closes as many of the sparsest slabs as the gaps in the other slabs can take in.
-3. The owners of the data call the `move_*` functions, which move only blocks of closed slabs.
+3. The owners of the data call the `move_*` functions, which move blocks of up to 32 KiB out of closed slabs.
 4. `reopen_slabs` reopens the closed slabs that still hold something, and `release_pages` runs again.
 
 An object moves only if its owner has the sole reference, so nothing can observe the new address.
@@ -28,7 +32,7 @@ REFUSED: Final = 3
 
 
 def enable(is_enabled: bool) -> bool:
-    """Allocate new objects from the slabs, or stop doing so. Return whether the slabs are now in use."""
+    """Allocate new objects from the heap, or stop doing so. Return whether the heap is now in use."""
     return False
 
 
@@ -42,8 +46,11 @@ def count_slabs(position: int, count: int) -> int:
     return 0
 
 
-def choose_sparse(position: int, count: int) -> int:
-    """Close those of up to `count` slabs that the census has found to be superfluous."""
+def choose_sparse(room_bytes: int, position: int, count: int) -> int:
+    """Close those of up to `count` slabs that the census has found to be superfluous.
+
+    The gaps of a region can be too small for any block. Copies may then take `room_bytes` of new memory.
+    """
     return 0
 
 
@@ -60,6 +67,11 @@ def sparse_bytes() -> int:
 def moved_bytes() -> int:
     """Return the total size of the blocks that have moved."""
     return 0
+
+
+def is_consistent() -> bool:
+    """Return whether the headers of all regions agree with the counters and the lists. This is for tests."""
+    return True
 
 
 def is_in_closed_slab(instance: object) -> bool:

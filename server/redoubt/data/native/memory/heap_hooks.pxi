@@ -11,7 +11,7 @@ cdef enum:
     LIST_GROWTH = 8
 
 cdef PyMemAllocatorEx previous_allocators[2]
-# The largest block that comes from a slab, or 0 while the heap is disabled.
+# The largest block that comes from the heap, or 0 while the heap is disabled.
 cdef size_t served_bytes_max = 0
 cdef object guard_owner = None
 cdef object guard_name = None
@@ -25,7 +25,7 @@ cdef void *heap_malloc(void *context, size_t size) noexcept nogil:
     if unlikely(size > unguarded_bytes_max) and may_fail(previous, size) and is_refused(size):
         return NULL
     if size - 1 < served_bytes_max:
-        return take_block(class_of(size))
+        return take_block(size)
     return previous.malloc(previous.ctx, size)
 
 
@@ -40,27 +40,32 @@ cdef void *heap_calloc(void *context, size_t count, size_t element_bytes) noexce
         return NULL
     if size - 1 >= served_bytes_max:
         return previous.calloc(previous.ctx, count, element_bytes)
-    block = take_block(class_of(size))
+    block = take_block(size)
     return block if block == NULL else memset(block, 0, size)
 
 
 cdef void *heap_realloc(void *context, void *block, size_t size) noexcept nogil:
     cdef PyMemAllocatorEx *previous = <PyMemAllocatorEx *>context
     cdef Slab *slab = slab_of(block)
+    cdef Region *region = region_of(block)
+    cdef size_t old_bytes
     cdef void *resized
     if block == NULL:
         return heap_malloc(context, size)
-    if slab == NULL:
+    if slab == NULL and region == NULL:
         return realloc_outside(previous, block, size)
-    if size <= slab.block_bytes and class_of(size) == slab.size_class:
+    old_bytes = content_bytes(block) if slab == NULL else slab.block_bytes
+    if slab != NULL and size <= old_bytes and class_of(size) == slab.size_class:
         return block
-    if size <= slab.block_bytes and size - 1 < served_bytes_max:
-        resized = take_block(class_of(size))  # The guard does not refuse to shrink a block.
-    else:
-        resized = heap_malloc(context, size)
+    # The guard does not refuse to shrink a block.
+    if size > max(old_bytes, unguarded_bytes_max) and may_fail(previous, size) and is_refused(size):
+        return NULL
+    if region != NULL and SMALL_BYTES_MAX < size <= BLOCK_BYTES_MAX and resize_in_region(region, block, size):
+        return block
+    resized = take_block(size) if size - 1 < served_bytes_max else previous.malloc(previous.ctx, size)
     if resized != NULL:
-        memmove(resized, block, min(size, <size_t>slab.block_bytes))
-        return_block(slab, block)
+        memmove(resized, block, min(size, old_bytes))
+        return_block(block)
     return resized
 
 
@@ -71,7 +76,7 @@ cdef void *realloc_outside(PyMemAllocatorEx *previous, void *block, size_t size)
     if size > BLOCK_BYTES_MAX and is_refused(size):
         return NULL
     block = previous.realloc(previous.ctx, block, size)
-    joined = take_block(class_of(size)) if block != NULL and size - 1 < served_bytes_max else NULL
+    joined = take_block(size) if block != NULL and size - 1 < served_bytes_max else NULL
     if joined == NULL:
         return block
     memmove(joined, block, size)
@@ -80,11 +85,24 @@ cdef void *realloc_outside(PyMemAllocatorEx *previous, void *block, size_t size)
 
 
 cdef void heap_free(void *context, void *block) noexcept nogil:
+    if not return_block(block):
+        (<PyMemAllocatorEx *>context).free((<PyMemAllocatorEx *>context).ctx, block)
+
+
+cdef inline void *take_block(size_t size) noexcept nogil:
+    return take_from_slab(class_of(size)) if size <= SMALL_BYTES_MAX else take_from_region(size)
+
+
+cdef inline bint return_block(void *block) noexcept nogil:
+    # Return False if the block does not belong to the heap.
     cdef Slab *slab = slab_of(block)
     if slab != NULL:
-        return_block(slab, block)
+        return_to_slab(slab, block)
+    elif region_of(block) != NULL:
+        return_to_region(region_of(block), block)
     else:
-        (<PyMemAllocatorEx *>context).free((<PyMemAllocatorEx *>context).ctx, block)
+        return False
+    return True
 
 
 cdef void install_hooks() noexcept:

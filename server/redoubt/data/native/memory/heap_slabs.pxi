@@ -1,32 +1,24 @@
-# Part of `heap.pyx`: the layout of the slabs, and the allocation of one block.
+# Part of `heap.pyx`: the slabs, which hold the blocks of up to 512 bytes.
 #
-# One reservation of address space has a half for each of two tiers. All slabs of a tier have the same size, so
-# a subtraction and a shift lead from any address to its slab. The descriptors lie apart from the slabs, and a
-# bitmap marks the free blocks. A free block therefore holds nothing, and its pages can be returned.
+# All blocks of a slab have one size. A bitmap in the descriptor marks the free blocks. A free block therefore
+# holds nothing, and its pages can be returned.
 
 cdef enum:
     SMALL_BYTES_MAX = 512
-    BLOCK_BYTES_MAX = 32 << 10
     BLOCK_BYTES_MIN = 32
-    # A small slab grows to the page size, because only whole pages can be returned.
-    SMALL_SLAB_SHIFT_MIN = 15
-    LARGE_SLAB_SHIFT = 18
-    # Small sizes are 16 bytes apart. Each doubling above them has as many size classes, so rounding up to a
-    # class wastes 1% on average.
-    CLASSES_PER_DOUBLING = 32
-    CLASS_COUNT = 7 * CLASSES_PER_DOUBLING + 1
+    # A slab grows to the page size, because only whole pages can be returned.
+    SLAB_SHIFT_MIN = 15
+    # The size classes are 16 bytes apart.
+    CLASS_SHIFT = 4
+    CLASS_COUNT = (SMALL_BYTES_MAX >> CLASS_SHIFT) + 1
     # Multiplying by 2 ** 36 / size divides exactly for all offsets within a slab.
     RECIPROCAL_SHIFT = 36
-    # From Linux 5.4. On a part of a huge page, this advice splits that page.
-    ADVICE_COLD = 20
-    # Address space becomes accessible in steps of two huge pages.
-    OPENED_BYTES = 4 << 20
     GUARD_STEP_BYTES = 256 << 10
     # One portion of a result adds less than this to the buffers of its table or index.
     BUFFER_GROWTH_BYTES_MAX = 2 << 20
 
 cdef enum SlabState:
-    EMPTY  # in its tier's stack, without a size class
+    EMPTY  # in `empty_slabs`, without a size class
     OPEN  # has free blocks, and is in the list of its size class
     FULL
     CLOSED  # is being emptied by a compaction
@@ -47,19 +39,11 @@ cdef struct Slab:
     uint64_t free_bits[0]  # `descriptor_bytes` includes the bitmap.
 
 
-cdef struct Tier:
-    char *start
-    char *slabs
-    size_t slab_count
-    int shift
-    Slab *empty
-
-
-cdef char *heap_start = NULL
-cdef size_t tier_bytes = 0
-cdef Tier tiers[2]
-cdef int small_slab_shift = max(<int>SMALL_SLAB_SHIFT_MIN, __builtin_ctzl(getpagesize()))
-cdef size_t descriptor_bytes = sizeof(Slab) + (<size_t>1 << small_slab_shift) // BLOCK_BYTES_MIN // 8
+cdef int slab_shift = max(<int>SLAB_SHIFT_MIN, __builtin_ctzl(page_bytes))
+cdef size_t descriptor_bytes = sizeof(Slab) + (<size_t>1 << slab_shift) // BLOCK_BYTES_MIN // 8
+cdef char *slabs = NULL
+cdef size_t slab_count = 0
+cdef Slab *empty_slabs = NULL
 # The open slabs of each size class. Blocks come from the first slab.
 cdef Slab *open_slabs[CLASS_COUNT]
 # What the heap has handed out since the guard last looked. Small blocks count by the slab.
@@ -68,47 +52,14 @@ cdef size_t unchecked_bytes = 0
 cdef size_t unguarded_bytes_max = SMALL_BYTES_MAX
 
 
-cdef bint reserve_address_space() noexcept:
-    # Either tier must be able to span all memory, even when its slabs are sparse.
-    global heap_start, tier_bytes
-    cdef size_t size = <size_t>1 << 32
-    cdef size_t slab_count
-    cdef char *start
-    cdef char *slabs
-    cdef int flags = MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE
-    while size < 2 * <size_t>sysconf(_SC_PHYS_PAGES) * <size_t>getpagesize():
-        size *= 2
-    slab_count = (size >> small_slab_shift) + (size >> LARGE_SLAB_SHIFT)
-    start = <char *>mmap(NULL, 2 * size + OPENED_BYTES, PROT_NONE, flags, -1, 0)
-    if start == MAP_FAILED:
-        return False
-    slabs = <char *>mmap(NULL, slab_count * descriptor_bytes, PROT_READ | PROT_WRITE, flags, -1, 0)
-    if slabs == MAP_FAILED:
-        munmap(start, 2 * size + OPENED_BYTES)
-        return False
-    heap_start = start + (-<size_t>start & (OPENED_BYTES - 1))
-    tier_bytes = size
-    tiers[0] = Tier(heap_start, slabs, 0, small_slab_shift, NULL)
-    slabs += (size >> small_slab_shift) * descriptor_bytes
-    tiers[1] = Tier(heap_start + size, slabs, 0, LARGE_SLAB_SHIFT, NULL)
-    return True
-
-
-cdef inline Slab *slab_at(const Tier *tier, size_t index) noexcept nogil:
-    return <Slab *>(tier.slabs + index * descriptor_bytes)
+cdef inline Slab *slab_at(size_t index) noexcept nogil:
+    return <Slab *>(slabs + index * descriptor_bytes)
 
 
 cdef inline Slab *slab_of(const void *address) noexcept nogil:
-    # Return NULL for an address outside the heap.
-    cdef size_t offset = <size_t>address - <size_t>heap_start
-    if offset < tier_bytes:
-        return slab_at(&tiers[0], offset >> small_slab_shift)
-    offset -= tier_bytes
-    return slab_at(&tiers[1], offset >> LARGE_SLAB_SHIFT) if offset < tier_bytes else NULL
-
-
-cdef inline Tier *tier_of(const Slab *slab) noexcept nogil:
-    return &tiers[<const char *>slab >= tiers[1].slabs]
+    # Return NULL for an address outside the slabs.
+    cdef size_t offset = <size_t>address - <size_t>slab_space
+    return slab_at(offset >> slab_shift) if offset < space_bytes else NULL
 
 
 cdef inline size_t index_in(const Slab *slab, const void *address) noexcept nogil:
@@ -116,16 +67,11 @@ cdef inline size_t index_in(const Slab *slab, const void *address) noexcept nogi
 
 
 cdef inline unsigned int class_of(size_t size) noexcept nogil:
-    cdef int doublings
-    if size <= SMALL_BYTES_MAX:
-        return (max(size, <size_t>BLOCK_BYTES_MIN) + 15) >> 4
-    doublings = 54 - __builtin_clzl(size - 1)
-    return CLASSES_PER_DOUBLING * doublings + ((size - 1) >> (doublings + 4)) + 1
+    return (max(size, <size_t>BLOCK_BYTES_MIN) + (1 << CLASS_SHIFT) - 1) >> CLASS_SHIFT
 
 
-cdef inline size_t bytes_of_class(unsigned int size_class) noexcept nogil:
-    cdef int doublings = max(<int>(size_class - 1) // CLASSES_PER_DOUBLING - 1, 0)
-    return <size_t>(size_class - CLASSES_PER_DOUBLING * doublings) << (doublings + 4)
+cdef inline size_t capacity_of(unsigned int size_class) noexcept nogil:
+    return (<size_t>1 << slab_shift) // (size_class << CLASS_SHIFT)
 
 
 cdef inline void link_slab(Slab *slab) noexcept nogil:
@@ -148,40 +94,35 @@ cdef inline void unlink_slab(Slab *slab, SlabState state) noexcept nogil:
 
 
 cdef Slab *new_slab(unsigned int size_class) noexcept nogil:
-    global unchecked_bytes, unguarded_bytes_max
-    cdef size_t block_bytes = bytes_of_class(size_class)
-    cdef Tier *tier = &tiers[block_bytes > SMALL_BYTES_MAX]
-    cdef size_t offset = tier.slab_count << tier.shift
-    cdef Slab *slab = tier.empty
+    global empty_slabs, slab_count, unchecked_bytes, unguarded_bytes_max
+    cdef size_t block_bytes = size_class << CLASS_SHIFT
+    cdef Slab *slab = empty_slabs
     cdef int word
     if slab != NULL:
-        tier.empty = slab.next
+        empty_slabs = slab.next
+    elif extend(slab_space, slab_count << slab_shift):
+        slab = slab_at(slab_count)
+        slab.start = slab_space + (slab_count << slab_shift)
+        slab_count += 1
     else:
-        if offset == tier_bytes:
-            return NULL
-        if offset % OPENED_BYTES == 0 and mprotect(tier.start + offset, OPENED_BYTES, PROT_READ | PROT_WRITE):
-            return NULL
-        slab = slab_at(tier, tier.slab_count)
-        slab.start = tier.start + offset
-        tier.slab_count += 1
+        return NULL
     slab.block_bytes = block_bytes
     slab.reciprocal = ((<uint64_t>1 << RECIPROCAL_SHIFT) + block_bytes - 1) // block_bytes
-    slab.capacity = (<size_t>1 << tier.shift) // block_bytes
+    slab.capacity = capacity_of(size_class)
     slab.size_class = size_class
     slab.first_word = 0
     for word in range(slab.capacity >> 6):
         slab.free_bits[word] = UINT64_MAX
     if slab.capacity & 63:
         slab.free_bits[slab.capacity >> 6] = (<uint64_t>1 << (slab.capacity & 63)) - 1
-    if block_bytes <= SMALL_BYTES_MAX:
-        unchecked_bytes += 1 << small_slab_shift
-        if unchecked_bytes > GUARD_STEP_BYTES:
-            unguarded_bytes_max = 0
+    unchecked_bytes += 1 << slab_shift
+    if unchecked_bytes > GUARD_STEP_BYTES:
+        unguarded_bytes_max = 0
     link_slab(slab)
     return slab
 
 
-cdef inline void *take_block(unsigned int size_class) noexcept nogil:
+cdef inline void *take_from_slab(unsigned int size_class) noexcept nogil:
     # Take the lowest free block, which keeps the end of a sparse slab untouched.
     cdef Slab *slab = open_slabs[size_class]
     cdef size_t word
@@ -203,7 +144,7 @@ cdef inline void *take_block(unsigned int size_class) noexcept nogil:
     return slab.start + (64 * word + __builtin_ctzl(bits)) * slab.block_bytes
 
 
-cdef inline void return_block(Slab *slab, void *block) noexcept nogil:
+cdef inline void return_to_slab(Slab *slab, void *block) noexcept nogil:
     cdef size_t index = index_in(slab, block)
     slab.free_bits[index >> 6] |= <uint64_t>1 << (index & 63)
     if index >> 6 < slab.first_word:
@@ -217,37 +158,34 @@ cdef inline void return_block(Slab *slab, void *block) noexcept nogil:
 
 
 cdef void retire_slab(Slab *slab) noexcept nogil:
-    # Give an empty slab to all size classes of its tier.
-    cdef Tier *tier = tier_of(slab)
+    # Give an empty slab to all size classes.
+    global empty_slabs
     if slab.state == CLOSED:
-        drop_free_pages(slab)
+        release_slab(slab)
     elif slab.previous == NULL and slab.next == NULL:
         return  # The only open slab stays, or each temporary object would set up a new slab.
     else:
         unlink_slab(slab, EMPTY)
     slab.state = EMPTY
-    slab.next = tier.empty
-    tier.empty = slab
+    slab.next = empty_slabs
+    empty_slabs = slab
 
 
-cdef void drop_free_pages(Slab *slab) noexcept nogil:
+cdef void release_slab(Slab *slab) noexcept nogil:
     # Return each run of pages that no live block touches.
-    cdef size_t page = getpagesize()
-    cdef size_t slab_bytes = <size_t>1 << tier_of(slab).shift
+    cdef size_t slab_bytes = <size_t>1 << slab_shift
     cdef size_t index = 0 if slab.used else slab.capacity
     cdef size_t free_from = 0
     cdef size_t free_until
-    cdef bint is_split = False
+    cdef bint may_be_huge = True
+    if not slab.is_dirty:
+        return
     slab.is_dirty = False
     while index <= slab.capacity:
         if index == slab.capacity or not slab.free_bits[index >> 6] >> (index & 63) & 1:
-            free_until = (slab_bytes if index == slab.capacity else index * slab.block_bytes) & ~(page - 1)
+            free_until = (slab_bytes if index == slab.capacity else index * slab.block_bytes) & -page_bytes
             if free_from < free_until:
-                # Otherwise a huge page stays charged in full until the cgroup reaches its limit. The kernel
-                # then splits hundreds of them within one page fault, which takes over 50 ms.
-                if not is_split:
-                    madvise(slab.start + free_from, page, ADVICE_COLD)
-                    is_split = True
-                madvise(slab.start + free_from, free_until - free_from, MADV_DONTNEED)
-            free_from = ((index + 1) * slab.block_bytes + page - 1) & ~(page - 1)
+                drop_pages(slab.start + free_from, free_until - free_from, may_be_huge)
+                may_be_huge = False
+            free_from = ((index + 1) * slab.block_bytes + page_bytes - 1) & -page_bytes
         index += 1

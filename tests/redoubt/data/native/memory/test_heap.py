@@ -1,4 +1,4 @@
-"""The slab heap: blocks keep their content through a compaction, and the guard refuses growth."""
+"""The heap: blocks keep their content through a compaction, and the guard refuses growth."""
 
 import gc
 import os
@@ -24,10 +24,10 @@ def slabs():
     heap.enable(False)
 
 
-def close_sparse_slabs():
+def close_sparse_slabs(room_bytes=0):
     heap.release_pages(0, ALL)
     heap.count_slabs(0, ALL)
-    heap.choose_sparse(0, ALL)
+    heap.choose_sparse(room_bytes, 0, ALL)
 
 
 def reopen():
@@ -80,6 +80,7 @@ def test_a_compaction_changes_no_content(shapes, step):
             else:
                 form.move_items(item, -1, 99)
         reopen()
+        assert form.is_consistent()
         results.append(([plain(item) for item in items], len(with_parts)))
     assert results[0] == results[1]
 
@@ -98,8 +99,9 @@ def test_blocks_of_every_size_stay_apart_while_they_grow_and_shrink():
 
 
 @needs_kernels
-@pytest.mark.parametrize("size", [100, 400, 2000, 20_000])
-def test_a_compaction_returns_the_gaps_between_values(size):
+@pytest.mark.parametrize(("size", "sparse_mb"), [(100, 30), (400, 30), (2000, 6), (20_000, 0.6)])
+def test_a_compaction_returns_the_gaps_between_values(size, sparse_mb):
+    """Between larger values, most gaps are whole pages, which need no compaction."""
     reopen()
     before, moved_before = anonymous_bytes(), heap.moved_bytes()
     values = [b""] * (40 * MB // size)  # ASan would keep each outgrown buffer of a growing list.
@@ -107,7 +109,7 @@ def test_a_compaction_returns_the_gaps_between_values(size):
         values[number] = bytes(size) + b"%d" % number
     values = values[::10]
     heap.count_slabs(0, ALL)
-    assert heap.sparse_bytes() > 30 * MB
+    assert heap.sparse_bytes() > sparse_mb * MB
     close_sparse_slabs()
     assert any(heap.is_in_closed_slab(value) for value in values)
     heap.move_items(values, 0, len(values))
