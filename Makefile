@@ -100,6 +100,7 @@ bench-server: $(VENV)/.installed $(COMPILED_MARK)
 	@$(BIN)/python -u -m bench.sharing --write docs/reference/benchmarks.md
 	@$(BIN)/python -u -m bench.snapshots --write docs/reference/benchmarks.md
 	@$(BIN)/python -u -m bench.memory --write docs/reference/benchmarks.md
+	@$(BIN)/python -u -m bench.mixed_cache --write docs/reference/benchmarks.md
 	@$(BIN)/python -u -m bench.capacity --write docs/reference/benchmarks.md
 	@$(BIN)/python -u -m bench.vectors --write docs/reference/benchmarks.md
 	@$(BIN)/python -u -m bench.search --parts text,shards,overload,vectors --write docs/reference/benchmarks.md

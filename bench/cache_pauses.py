@@ -7,7 +7,8 @@ as fast as the master replies. Every eighth key of the previous phase stays in u
 in every page. A second client sends one GET after another while a write is outstanding.
 
 Each wait is measured twice: in elapsed time, and in the CPU time that the master used meanwhile. The CPU time
-excludes a wait for the replica. Both need an idle machine, because the master compacts while a client stalls.
+excludes a wait for the replica, and is exact only to one tick of the kernel. Both need an idle machine,
+because the master compacts while a client stalls.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ from pathlib import Path
 from select import select
 from typing import Final
 
-from bench.support.masters import NO_SNAPSHOTS, REFERENCES, Master, pinned, process_cpu_ns
+from bench.support.masters import NO_SNAPSHOTS, REFERENCES, Master, pinned, sampled_cpu_ns
 from bench.support.pod_rows.row import NOISE
 from bench.support.report import (
     MEASURED_WITH,
@@ -59,11 +60,11 @@ class Waits:
         self.began_ns = self.began_cpu_ns = 0
 
     def begin(self) -> None:
-        self.began_ns, self.began_cpu_ns = time.monotonic_ns(), process_cpu_ns(self.master_pid)
+        self.began_ns, self.began_cpu_ns = time.monotonic_ns(), sampled_cpu_ns(self.master_pid)
 
     def end(self) -> None:
         self.elapsed_ms.append((time.monotonic_ns() - self.began_ns) / 1e6)
-        self.cpu_ms.append((process_cpu_ns(self.master_pid) - self.began_cpu_ns) / 1e6)
+        self.cpu_ms.append((sampled_cpu_ns(self.master_pid) - self.began_cpu_ns) / 1e6)
 
     def cells(self) -> Iterator[str]:
         for times_ms in (sorted(self.elapsed_ms), sorted(self.cpu_ms)):

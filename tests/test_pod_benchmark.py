@@ -6,12 +6,13 @@ from dataclasses import replace
 
 import pytest
 
-from bench import cache_pauses, pod, training
+from bench import cache_pauses, mixed_cache, pod, training
 from bench.support.pod_rows import held_out, tuned
 from bench.support.pod_rows.row import Pod
 from testbed.pods.profile import NO_FAILURE_DETECTION, pod_profile
 from testbed.pods.shard import running_shard
 from testbed.processes import server_command
+from tests.test_benchmark_ratios import check_ratios
 
 
 def short_rows(rows, wanted):
@@ -40,6 +41,17 @@ def test_the_cache_benchmark_times_each_write_and_uses_keys_of_the_previous_phas
             cache_pauses.run_phase(shard, iter(batches), reads, writes)
         assert len(reads.cpu_ms) >= len(writes.cpu_ms) == sum(map(len, phases))
         assert shard.master.counter("keyspace_hits") > 2000
+
+
+@pytest.mark.process
+def test_the_mixed_cache_benchmark_and_its_training_row_run_in_a_full_cache():
+    profile = mixed_cache.cache_profile(server_command(), 256 << 20)
+    with running_shard(replace(profile, overrides={**profile.overrides, "maxmemory": "4mb"})) as shard:
+        result = mixed_cache.measure("Redoubt", shard, rate_bytes=20e6, seed=1)
+        assert shard.master.counter("evicted_keys") > 2000 and shard.master.counter("keyspace_hits") > 0
+    assert len(result.gap_shares) == len(mixed_cache.TYPICAL_BYTES) and len(result.read_waits_ms) > 2000
+    assert check_ratios(mixed_cache.summary({"Redoubt": [result], "valkey-9": [result]}, 256)) == 4
+    training.train_pod(short_rows(tuned.TRAFFIC, Pod(policy="allkeys-lru"))[-1:], bursts=6, synced_percent=0)
 
 
 def test_a_third_of_the_rows_is_held_out():

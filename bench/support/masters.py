@@ -108,6 +108,11 @@ def process_cpu_ns(pid: int) -> int:
     system_call = Path(f"/proc/{pid}/syscall")
     while system_call.read_bytes().startswith(b"running") and time.monotonic() < deadline:
         time.sleep(IDLE_POLL_S)
+    return sampled_cpu_ns(pid)
+
+
+def sampled_cpu_ns(pid: int) -> int:
+    """Like `process_cpu_ns`, without waiting. The result can lack the time since the kernel's last tick."""
     # clock_getcpuclockid(3) computes the same ID. Python has no binding for that function.
     return time.clock_gettime_ns(~pid << 3 | 2)
 

@@ -18,6 +18,8 @@ _PROSE: Final = " ".join(
     Random(1).choices(_VOCABULARY, [1 / rank for rank in range(1, len(_VOCABULARY) + 1)], k=100_000)
 ).encode()
 FILL_BATCH_BYTES: Final = 1 << 18
+# The standard deviation of the logarithm of a size. Two thirds of the sizes are within a factor of two.
+SIZE_SPREAD: Final = 0.7
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,6 +56,11 @@ def text(number: int, size_bytes: int) -> bytes:
     """Return a compressible value."""
     start = number * 7919 % (len(_PROSE) - size_bytes)
     return _PROSE[start : start + size_bytes]
+
+
+def mixed_value(draw: Random, typical_bytes: int) -> bytes:
+    """Return a value whose size has a log-normal distribution, as in a cache of pages."""
+    return NOISE[: int(typical_bytes * draw.lognormvariate(0, SIZE_SPREAD))]
 
 
 def fill_cache(clients: Clients, size_bytes: int) -> None:

@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 from functools import partial
+from random import Random
 from typing import Final
 
-from bench.support.pod_rows.row import NOISE, Dataset, Pod, Traffic, fill_cache, text
+from bench.support.pod_rows.row import NOISE, Dataset, Pod, Traffic, fill_cache, mixed_value, text
 from bench.support.traffic.tuned import KEYS, PIPELINE_DEPTH, get_and_set, pipelined_get
 from bench.support.traffic.workload import OK, VALUE, Clients, Step, Workload, bulk, request
 from bench.support.workloads import Words, encoded
 
 CLIENTS: Final = 20
+MIXED_TYPICAL_BYTES: Final = (2_000, 2_000, 8_000, 2_000, 8_000, 30_000)
 DURABLE: Final = Pod(has_aof=True, has_tls=True)
 
 
@@ -38,6 +40,19 @@ def overwrite(size_bytes: int, depth: int, clients: Clients) -> Step:
 def evict(size_bytes: int, depth: int, clients: Clients) -> Step:
     fill_cache(clients, size_bytes)
     return _writes(size_bytes, depth, clients)
+
+
+def evict_mixed(clients: Clients) -> Step:
+    fill_cache(clients, 20_000)
+    draw = Random(1)
+
+    def step(number: int) -> None:
+        value = mixed_value(draw, MIXED_TYPICAL_BYTES[number % len(MIXED_TYPICAL_BYTES)])
+        clients.main.socket.sendall(encoded([b"SET", b"page:%d" % number, value, b"EX", b"3600"]))
+        clients.main.expect(OK)
+        clients.main.call(f"TOUCH page:{number}", b":1\r\n")
+
+    return step
 
 
 def _writes(size_bytes: int, depth: int, clients: Clients) -> Step:
@@ -84,6 +99,7 @@ TRAFFIC: Final = (
     Traffic(DURABLE, Workload("Pipelined SET", partial(overwrite, 64, 50), 50, 50)),
     Traffic(DURABLE, Workload("SET of 20 KB", partial(overwrite, 20_000, 1), 80)),
     Traffic(Pod(policy="allkeys-lru"), Workload("SET of 20 KB", partial(evict, 20_000, 1), 150)),
+    Traffic(Pod(policy="allkeys-lru"), Workload("SET of mixed sizes and TOUCH", evict_mixed, 200, 2)),
     Traffic(Pod(policy="allkeys-lfu"), Workload("Pipelined SET", partial(evict, 500, 50), 40, 50)),
 )
 DATASETS: Final = (

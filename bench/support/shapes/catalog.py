@@ -10,6 +10,7 @@ from collections.abc import Callable
 from random import Random
 from typing import Final
 
+from bench.support.pod_rows.row import mixed_value
 from bench.support.shapes.shape import (
     BATCH,
     NOW_MS,
@@ -25,6 +26,8 @@ from bench.support.shapes.shape import (
 Item = Callable[[Random, int], Commands]
 SHAPES: Final[list[Shape]] = []
 MONTH_S: Final = 30 * 86400
+# How often a key is replaced, on average.
+TURNOVERS: Final = 7
 
 
 def shape(name: str, elements: int = 1) -> Callable[[Item], Item]:
@@ -63,6 +66,12 @@ def cached_rows(draw: Random, number: int) -> Commands:
 @shape("Strings: pages of 2 to 40 KB")
 def pages(draw: Random, number: int) -> Commands:
     return [[b"SETEX", b"views/" + hexadecimal(draw, 32), ttl(draw), text(draw, 2000, 40_000, "HTML")]]
+
+
+@shape("Strings: a cache of mixed sizes around 8 KB, turned over")
+def mixed_pages(draw: Random, number: int) -> Commands:
+    numbers = [number, *(draw.randint(0, number) for _ in range(TURNOVERS))]
+    return [[b"SETEX", b"page:%d" % one, ttl(draw), mixed_value(draw, 8000)] for one in numbers]
 
 
 @shape("Strings: embeddings of 6 KiB")
