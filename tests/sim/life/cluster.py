@@ -124,7 +124,6 @@ class Cluster(Managed):
             **layout.spec(),
         }
         self.meta, self.edited_ms = META, world.now_ms
-        self._template_ms = 0  # When the Pod template last got a value that no Pod had.
         self.random = Random(f"machines {layout.seed}")
         self.zones: dict[str, str] = {}
         for zone in layout.zones:
@@ -226,10 +225,6 @@ class Cluster(Managed):
             fields["shards"] = 1
         if not self.edit(replicasPerShard=layout.replicas, **fields):
             return False
-        if layout.template > max(one.template for one in self.all_layouts):
-            self._template_ms = self.world.now_ms
-        elif layout.template != self.wanted.template:
-            self._template_ms = 0
         self.wanted = layout
         self.layouts.append(layout)
         self.all_layouts.append(layout)
@@ -251,7 +246,8 @@ class Cluster(Managed):
                 return f"Pod {placed.pod.name} does not run"
             claim, _ = self.kubernetes.volumes.get(placed.pod.claim, (None, None))
             fields = differences(self.wanted, placed.pod, claim, self.cluster(placed.address).state.config)
-            if fields := fields + ["template"] * (placed.pod.created_at_s < self._template_ms / 1000):
+            has_template = self.kubernetes.releases[placed.pod.name] == self.wanted.template
+            if fields := fields + ["template"] * (not has_template):
                 return f"Pod {placed.pod.name} has the previous {' and '.join(fields)}"
         return ""
 

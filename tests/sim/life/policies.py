@@ -37,6 +37,7 @@ class Policed(Kubernetes):
         super().__init__(world, network)
         self.cluster_uid = META.uid
         self.default_memory = ""
+        self.releases: dict[str, int] = {}  # The `Layout.template` of each Pod.
         self.pods_max = 0  # 0 for no quota
         self._counted_ms: list[int] = []  # Until when the quota counts each Pod that has ended.
         # Whether a restarted container gets the current redis.conf. The kubelet's delay is left out.
@@ -70,6 +71,8 @@ class Policed(Kubernetes):
             usage = f"requested: pods=1, used: pods={len(self.pods)}, limited: pods={self.pods_max}"
             text = f'pods "{name}" is forbidden: exceeded quota: team, {usage}'
             raise Refused(ApiRefusal(f"Pod {name}", text, shard))
+        if name not in self.pods:
+            self.releases[name] = int(manifest["metadata"]["labels"].get("release", 0))
         super()._create_pod(self._with_defaults(manifest))
 
     def _is_full(self) -> bool:
