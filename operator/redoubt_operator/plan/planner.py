@@ -90,6 +90,7 @@ from redoubt_operator.plan.rollout.last_working_spec import (
 )
 from redoubt_operator.plan.rollout.maintenance import with_maintenance_window
 from redoubt_operator.plan.rollout.master_spread import spread_masters
+from redoubt_operator.plan.rollout.member_proof import has_unproven_master
 from redoubt_operator.plan.rollout.node_drain import move_masters_off_cordoned_nodes
 from redoubt_operator.plan.rollout.passing_refusals import without_earlier_refusals, without_passing_refusals
 from redoubt_operator.plan.rollout.rolling_update import replace_outdated_pods
@@ -243,7 +244,7 @@ def _run_rules(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: float)
     handle_switchover_request(view, draft, now_s)
     move_masters_off_cordoned_nodes(view, draft)
     for shard in view.shards:
-        if not draft.is_busy(shard.index) and not shard.is_empty:
+        if not (draft.is_busy(shard.index) or shard.is_empty or has_unproven_master(spec, view, shard)):
             remove_surplus_member(spec, view, shard, draft)
     differences = (*reconcile_live_config(spec, view, draft, now_s), *reconcile_tls_phase(spec, view, draft))
     resize_pods_in_place(spec, view, draft, now_s)

@@ -64,6 +64,14 @@ def flaw_of(spec: ClusterSpec, view: ClusterView, shard: Shard, member: Server) 
     return None
 
 
+def has_unproven_master(spec: ClusterSpec, view: ClusterView, shard: Shard) -> bool:
+    """Return whether a failover or a person has promoted a member that fails or awaits its proof."""
+    master = shard.master
+    return master is not None and (
+        flaw_of(spec, view, shard, master) is not None or master in awaiting_trial(spec, view, shard)
+    )
+
+
 def memory_flaw(spec: ClusterSpec, view: ClusterView, member: Server) -> Flaw | None:
     """Return the memory shortage of a member, unless a resize is about to change its limit."""
     limit = member.pod.memory_limit_bytes

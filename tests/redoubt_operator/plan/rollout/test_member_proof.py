@@ -188,6 +188,14 @@ def test_a_failover_to_the_small_member_does_not_resume_the_update(spec, down_fo
     assert reasons(world) == ["RollHalted"]
 
 
+def test_a_switchover_to_a_small_temporary_replica_does_not_remove_the_first_member():
+    world = halted_by_limit_range(replicasPerShard=0)
+    before, first, small = world.uids(), world.master(0), small_member(world)
+    world.annotate(switchover=f"0/{small.pod.name}")
+    world.run(30)
+    assert (world.uids(), world.master(0), world.count(Handover)) == (before, first, 2)
+
+
 def test_a_revert_reports_a_small_replica_until_the_limit_range_is_corrected():
     world = halted_by_limit_range(update={"surge": False})
     first = world.master(0)
