@@ -307,7 +307,7 @@ WIDE_RULES: Final = (
         SYNCHRONOUS + "member.py",
         "(is_fsynced or record",
         "(record",
-        seed=4_000_010,
+        seed=4_000_196,
     ),
     BrokenRule(
         "reads-need-no-lease",

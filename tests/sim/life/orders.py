@@ -65,17 +65,20 @@ def unmanage(life: Life, step: Step) -> None:
     """Stop the operator, and run the servers without `await-role`, as outside Kubernetes."""
     cluster, pods = life.cluster, list(life.cluster.kubernetes.pods.values())
 
-    def set_managed(is_managed: bool) -> None:
-        for node in map(cluster.cluster, filter(cluster.is_running, cluster.addresses())):
-            node.state.config.await_role = is_managed
-            if not node.role.unsaved_writes.is_read:
+    def manage() -> None:
+        for address in filter(cluster.is_running, cluster.addresses()):
+            node = cluster.cluster(address)
+            node.state.config.await_role = True
+            if node.topology.myself.is_master and not node.synchronous.member.data_term:
+                life.world.kill(address)  # No managed master resumes by itself on files that prove nothing.
+            elif not node.role.unsaved_writes.is_read:
                 node.role.unsaved_writes.read()
 
     if cluster.is_healthy() and not life.disturbances.unsettled() and cluster.layout.is_synchronous:
-        outage = on_pods(Effect.CONTROL, pods, has_no_leader=True, directives={"await-role": "no"})
-        outage.on_end = lambda: set_managed(True)
-        life.disturbances.begin(step, outage)
-        set_managed(False)
+        state = {"has_no_leader": True, "directives": {"await-role": "no"}, "on_end": manage}
+        life.disturbances.begin(step, on_pods(Effect.CONTROL, pods, **state))
+        for address in cluster.addresses():
+            cluster.cluster(address).state.config.await_role = False
 
 
 def evict(life: Life, step: Step) -> None:
