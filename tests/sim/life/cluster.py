@@ -314,6 +314,8 @@ class Cluster(Managed):
             return False
         if not self.layout.may_change:
             return True
+        if self.has_deleted_claims and any(one.is_terminating for one, _ in self.kubernetes.volumes.values()):
+            return False  # A rolling update has yet to move the data.
         is_observed = self.kubernetes.status["observedGeneration"] == self.meta.generation
         is_writable = self.holds("Writable") or self.layout.sites > 0
         return is_observed and is_writable and not self.not_in_force()

@@ -128,7 +128,6 @@ class Group:
         self._sample()
         world.run_until(lambda: not world.turned and self.has_one_primary(), FORM_MS_MAX, "the sites link")
         first.load()
-        world.watchers.append(self._check_one_writer)
         for site in self.sites:
             site.clients.set_workload("busy", ["plain"])
         world.run(2 * SAMPLE_MS)
@@ -230,7 +229,8 @@ class Group:
                         raise Violation("standby", f"site {site.name} needs a person: {blocker['evidence']}")
                     cluster.annotate(ANNOTATION_RESYNC, str(self.world.now_ms // RESYNC_EVERY_MS))
 
-    def _check_one_writer(self, world: World) -> None:
+    def check_one_writer(self, world: World) -> None:
+        """Call this after every event."""
         for host in world.turned.values():
             if self._accepts_writes(host) and not self.is_forcing():
                 others = [one for one in self.sites if host.address not in one.cluster.addresses()]

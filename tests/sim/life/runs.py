@@ -378,6 +378,7 @@ def play(steps: list[Step], uses_porcupine: bool = False) -> Outcome:
             # A master that an administrator has replaced still runs writes, but acknowledges none.
             if all(one.name not in ("stop-proxy", "promote") for one in steps):
                 life.cluster.invariants.watch_writers()
+                world.watchers += [group.check_one_writer] if group else []
             for step in steps[1:]:
                 outcome.outputs.append(life.output)
                 log.info("STEP %s", step)
