@@ -42,8 +42,8 @@ SOURCES: Final = {
     "1.31": Source("1.31.4"),
     "1.32": Source("1.32.3"),
     "1.33": Source("1.33.4"),
-    "1.34": Source("1.34.3", HERE),  # A platform without the package gets 1.36.
-    "1.36": Source(None, HERE),
+    "1.34": Source("1.34.3", HERE),  # A platform without the package gets 1.37.
+    "1.37": Source(None, HERE),
 }
 
 
@@ -95,9 +95,8 @@ def _build(module: Path) -> Path:
     version, digest = pinned[1], hashlib.sha256(pins + (module / "go.sum").read_bytes()).hexdigest()[:12]
     stamp = f"-X {COMPONENT_VERSION}.gitVersion=v{version} -X {COMPONENT_VERSION}.gitMajor=1"
     stamp += f" -X {COMPONENT_VERSION}.gitMinor={version.split('.')[1]}"
-    directory = golang.build(
-        f"kubernetes-v{version}-{digest}", ["-ldflags", f"-s -w {stamp}", "tool"], module
-    )
+    flags = ["-gcflags", "all=-dwarf=false", "-ldflags", f"-s -w {stamp}"]
+    directory = golang.build(f"kubernetes-v{version}-{digest}", [*flags, "tool"], module)
     with suppress(FileExistsError):  # Go names etcd after the directory of its main package.
         (directory / "etcd").symlink_to("server")
     return directory
@@ -118,7 +117,7 @@ def _is_suitable(name: str, path: str) -> bool:
     except (OSError, subprocess.TimeoutExpired):
         return False
     if name == "etcd":
-        return re.search(r"etcd Version: 3\.[56]\.", answer) is not None
+        return re.search(r"etcd Version: 3\.[567]\.", answer) is not None
     return re.search(rf"\bv{re.escape(kubernetes_version())}\.\d+(?![\w-])", answer) is not None
 
 

@@ -13,7 +13,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        kubernetes: ["1.29", "1.36"]
+        kubernetes: ["1.29", "1.37"]
     runs-on: ubuntu-latest
     timeout-minutes: 350
     container:

@@ -10,7 +10,7 @@ from devcluster.control_plane import controller_manager
 pytestmark = pytest.mark.cluster
 
 
-@pytest.mark.parametrize(("version", "is_named"), [("1.29", False), ("1.36", True)])
+@pytest.mark.parametrize(("version", "is_named"), [("1.29", False), ("1.37", True)])
 def test_only_controllers_that_the_version_has_are_switched_off(
     cluster: DevCluster, monkeypatch: pytest.MonkeyPatch, version: str, is_named: bool
 ) -> None:

@@ -74,7 +74,7 @@ def test_an_interrupted_download_is_repeated_and_does_not_start_a_build(
             toolchain.binaries()
 
 
-@pytest.mark.parametrize(("wanted", "built"), [("1.29", "v1.29."), ("1.34", "v1.36."), ("1.36.3", "v1.36.")])
+@pytest.mark.parametrize(("wanted", "built"), [("1.29", "v1.29."), ("1.34", "v1.37."), ("1.37.3", "v1.37.")])
 def test_a_version_without_a_package_is_built(
     monkeypatch: pytest.MonkeyPatch, wanted: str, built: str
 ) -> None:
@@ -92,7 +92,7 @@ def test_a_version_with_only_a_package_is_not_replaced_by_another(monkeypatch: p
 def test_an_unknown_version_is_refused_with_the_known_ones(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("REDOUBT_KUBERNETES", "1.3")
     with pytest.raises(
-        RuntimeError, match=r"'1\.3'\. Use one of 1\.29, 1\.30, 1\.31, 1\.32, 1\.33, 1\.34, 1\.36\."
+        RuntimeError, match=r"'1\.3'\. Use one of 1\.29, 1\.30, 1\.31, 1\.32, 1\.33, 1\.34, 1\.37\."
     ):
         toolchain.binaries()
 
