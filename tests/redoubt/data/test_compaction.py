@@ -34,7 +34,7 @@ CLUSTER = ("--cluster-enabled", "yes", "--cluster-require-full-coverage", "no")
 
 
 def compact(harness, between=lambda: None):
-    close_sparse_slabs()
+    close_sparse_slabs(room_bytes=ALL)
     compaction = Compaction(harness.node.state.keyspaces, harness.node.state.search.movable_lists())
     while compaction.step():
         between()
@@ -84,7 +84,7 @@ FILLINGS = {
     "documents": "redis.call('JSON.SET', KEYS[1]..i, '$', '\"'..string.rep('x', 300)..'\"')",
     "one hash": "redis.call('HSET', KEYS[1], i, string.rep('x', 300))",
     "one set": "redis.call('SADD', KEYS[1], i..string.rep('x', 200))",
-    "one sorted set": "redis.call('ZADD', KEYS[1], i, i..string.rep('x', 100))",
+    "one sorted set": "for j = 1, 5 do redis.call('ZADD', KEYS[1], i, j..i..string.rep('x', 100)) end",
     "one list": "redis.call('RPUSH', KEYS[1], string.rep('x', 300))",
     "one stream": "redis.call('XADD', KEYS[1], '*', 'a', string.rep('x', 300))",
     "one array": "redis.call('ARSET', KEYS[1], i, string.rep('x', 300))",

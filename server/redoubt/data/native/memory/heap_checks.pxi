@@ -1,23 +1,25 @@
 # Part of `heap.pyx`: compares the headers, the counters and the lists of the regions, for tests.
 
 def is_consistent():
-    cdef size_t index, unlisted_count = 0
+    cdef size_t index, length, unlisted_count = 0
     cdef Header *hole
     cdef Header *previous
     for index in range(region_count):
         if not is_region_consistent(&regions[index], &unlisted_count):
             return False
     for index in range(LIST_COUNT):
-        previous, hole = NULL, hole_lists[index]
-        if (hole != NULL) != filled_lists[index >> 6] >> (index & 63) & 1:
+        previous, hole, length = NULL, hole_lists[index], 0
+        if has_spare_hole(index) != spare_lists[index >> 6] >> (index & 63) & 1:
             return False
         while hole != NULL:
             if not is_hole(hole) or hole.previous != previous or list_of(hole.size) != index:
                 return False
             if region_of(hole).is_closed:
                 return False
-            unlisted_count -= 1
-            previous, hole = hole, hole.next
+            previous, hole, length = hole, hole.next, length + 1
+        if length != list_lengths[index]:
+            return False
+        unlisted_count -= length
     return unlisted_count == 0
 
 

@@ -21,6 +21,10 @@ cdef enum:
     LIST_WORDS = LIST_COUNT // 64 + 1
     # The list of the requested size also has holes that are too small. This many of its holes are tried.
     TRIED_HOLES_MAX = 8
+    # Cutting a hole below 4 KiB often leaves a rest that no block fits. Some holes of each such list therefore
+    # wait for a block of their own size.
+    WAITING_LISTS = 3 << LISTS_PER_DOUBLING_SHIFT
+    WAITING_HOLES_MAX = 4
     # The tags of holes. The pages of a RELEASED_HOLE are not resident.
     HOLE = 1
     RELEASED_HOLE = 3
@@ -46,8 +50,9 @@ cdef struct Region:
 cdef Region *regions = NULL
 cdef size_t region_count = 0
 cdef Header *hole_lists[LIST_COUNT]
-# One bit for each list that has a hole.
-cdef uint64_t filled_lists[LIST_WORDS]
+cdef size_t list_lengths[LIST_COUNT]
+# One bit for each list that has a hole to spare for a smaller block.
+cdef uint64_t spare_lists[LIST_WORDS]
 
 
 cdef inline Region *region_of(const void *address) noexcept nogil:
@@ -137,10 +142,11 @@ cdef void set_closed(Region *region, bint is_closed) noexcept nogil:
 
 
 cdef Header *find_hole(size_t size) noexcept nogil:
+    # Return a hole of nearly this size, or else the smallest hole that may be cut.
     cdef size_t index = list_of(size)
     cdef Header *hole = hole_lists[index]
     cdef size_t word = (index + 1) >> 6
-    cdef uint64_t bits = filled_lists[word] & (UINT64_MAX << ((index + 1) & 63))
+    cdef uint64_t bits = spare_lists[word] & (UINT64_MAX << ((index + 1) & 63))
     for _ in range(TRIED_HOLES_MAX):
         if hole == NULL:
             break
@@ -151,7 +157,7 @@ cdef Header *find_hole(size_t size) noexcept nogil:
         word += 1
         if word == LIST_WORDS:
             return NULL
-        bits = filled_lists[word]
+        bits = spare_lists[word]
     return hole_lists[64 * word + __builtin_ctzl(bits)]
 
 
@@ -220,22 +226,28 @@ cdef inline void link_hole(Header *hole) noexcept nogil:
         if hole.next != NULL:
             hole.next.previous = hole
         hole_lists[index] = hole
-        filled_lists[index >> 6] |= <uint64_t>1 << (index & 63)
+        list_lengths[index] += 1
+        spare_lists[index >> 6] |= <uint64_t>has_spare_hole(index) << (index & 63)
 
 
 cdef inline void unlink_hole(Header *hole) noexcept nogil:
     cdef size_t index
     if hole.size <= SMALL_BYTES_MAX:
         return
+    index = list_of(hole.size)
     if hole.next != NULL:
         hole.next.previous = hole.previous
     if hole.previous != NULL:
         hole.previous.next = hole.next
-        return
-    index = list_of(hole.size)
-    hole_lists[index] = hole.next
-    if hole.next == NULL:
-        filled_lists[index >> 6] &= ~(<uint64_t>1 << (index & 63))
+    else:
+        hole_lists[index] = hole.next
+    list_lengths[index] -= 1
+    if not has_spare_hole(index):
+        spare_lists[index >> 6] &= ~(<uint64_t>1 << (index & 63))
+
+
+cdef inline bint has_spare_hole(size_t index) noexcept nogil:
+    return list_lengths[index] > (WAITING_HOLES_MAX if index < WAITING_LISTS else 0)
 
 
 cdef inline size_t list_of(size_t size) noexcept nogil:

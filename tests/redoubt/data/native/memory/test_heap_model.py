@@ -200,6 +200,19 @@ def test_values_of_mixed_sizes_turn_over_with_small_gaps_that_need_no_compaction
 
 
 @needs_system_allocator
+def test_the_holes_of_temporary_copies_wait_for_values_of_their_size():
+    """Each value would otherwise cut the hole that the previous copy has left, and waste the rest."""
+    random, values = Random(1), []
+    reopen()
+    before = anonymous_bytes()
+    for _ in range(40_000):
+        copy = NOISE[: random.randrange(600, 1600)]
+        values.append(NOISE[: random.randrange(600, 1600)])
+        del copy
+    assert anonymous_bytes() - before < 1.025 * sum(len(value) + 57 for value in values)
+
+
+@needs_system_allocator
 def test_gaps_that_are_too_small_for_any_block_are_closed_only_within_the_room():
     reopen()
     before = anonymous_bytes()
