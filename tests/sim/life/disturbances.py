@@ -215,7 +215,9 @@ class Disturbances:
     def _enforce_process(self, placed: Placed, active: list[Disturbance]) -> None:
         address, kubernetes = placed.address, self.cluster.kubernetes
         own = [one for one in active if address in one.victims]
-        if any(one.is_held or one.is_off for one in own):
+        if placed.pod.node in self.cluster.removed:  # The Node of a machine that is shut down still exists.
+            placed.is_held = True
+        elif any(one.is_held or one.is_off for one in own):
             placed.is_held = True
             self._held.add(placed)
         elif placed in self._held and placed.pod.node in kubernetes.nodes:
