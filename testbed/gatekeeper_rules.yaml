@@ -20,8 +20,8 @@ spec:
         violation[{"msg": message}] {
           service := input.review.object
           service.kind == "Service"
-          twin := data.inventory.namespace[input.review.namespace].v1.Service[name]
-          name != service.metadata.name
+          twin := data.inventory.namespace[namespace].v1.Service[name]
+          [namespace, name] != [input.review.namespace, service.metadata.name]
           twin.spec.selector == service.spec.selector
           message := sprintf("Service %s has the same selector", [name])
         }

@@ -54,7 +54,7 @@ class Restrictions:
             patch = json.dumps(rules.pod_patch(manifest, self._variables)).encode()
             changes = {"patchType": "JSONPatch", "patch": b64encode(patch).decode()}
         else:
-            services = self._api.request("GET", f"/api/v1/namespaces/{request['namespace']}/services")
+            services = self._api.request("GET", "/api/v1/services")
             violations, changes = list(rules.service_violations(manifest, services["items"])), {}
         if not violations:
             return response | changes

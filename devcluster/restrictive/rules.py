@@ -51,10 +51,10 @@ def pod_patch(pod: Json, variables: dict[str, str]) -> list[Json]:
     return patch
 
 
-def service_violations(service: Json, in_namespace: Iterable[Json]) -> Iterator[str]:
-    """Yield the reasons to reject a new or changed Service."""
+def service_violations(service: Json, existing: Iterable[Json]) -> Iterator[str]:
+    """Yield the reasons to reject a new or changed Service. The rule spans all namespaces."""
     selector = service["spec"].get("selector")
-    for other in in_namespace if selector else ():
-        name = other["metadata"]["name"]
-        if name != service["metadata"]["name"] and other["spec"].get("selector") == selector:
-            yield f"Service {name} has the same selector"
+    for other in existing if selector else ():
+        is_itself = all(other["metadata"][key] == service["metadata"][key] for key in ("namespace", "name"))
+        if not is_itself and other["spec"].get("selector") == selector:
+            yield f"Service {other['metadata']['name']} has the same selector"

@@ -71,6 +71,9 @@ def test_a_service_needs_its_own_selector(platform: Platform) -> None:
     with pytest.raises(RuntimeError, match="Service shop has the same selector"):
         platform.kubectl("set", "selector", "service/till", "app=shop")
     assert refusal(platform, service("twin", app="shop", tier="web")) == ""
+    elsewhere = service("shop", app="shop")
+    elsewhere["metadata"]["namespace"] = "kube-public"
+    assert "Service shop has the same selector" in refusal(platform, elsewhere)
 
 
 @pytest.mark.usefixtures("no_denials")
@@ -91,6 +94,16 @@ def test_the_services_follow_a_deleted_master(deployment: Deployment, layout: di
         wait_until_idle(deployment)
         application.wait_for_writes()
     assert (differing_keys(deployment, application.data()), deployment.blockers()) == ([], [])
+
+
+@pytest.mark.usefixtures("no_denials")
+def test_another_namespace_can_have_a_cluster_of_the_same_name(
+    platform: Platform, deployment: Deployment
+) -> None:
+    platform.kubectl("create", "namespace", "staging")
+    for one in (deployment, Deployment(platform, deployment.name, "staging")):
+        create(one, topology="Replicated", replicasPerShard=0).wait_settled()
+        assert one.service_endpoint(one.name) and one.blockers() == []
 
 
 def refusal(platform: Platform, manifest: dict[str, Any]) -> str:

@@ -3,13 +3,15 @@
 A tag is a label that every member has, so it does not change which Pods a selector matches. Three tags are
 the standard labels, which Pods have from their creation. Their combinations tell the kinds of Services apart.
 A cluster can have any number of stable addresses, so further tags spell out an address's shard and number in
-binary. plan/network/unique_selectors.py applies the tags.
+binary. One more tag, which every Service has, stands for the namespace, because Gatekeeper's library also
+compares the selectors of different namespaces. plan/network/unique_selectors.py applies the tags.
 """
 
 from collections.abc import Iterable, Mapping
 from typing import Final
 
 from redoubt_operator.model import names
+from redoubt_operator.model.identity import fingerprint
 
 STANDARD: Final = frozenset({names.LABEL_APP, names.LABEL_INSTANCE, names.LABEL_MANAGED_BY})
 CLIENT: Final = frozenset({names.LABEL_APP})
@@ -17,14 +19,19 @@ PRIMARY: Final = frozenset({names.LABEL_INSTANCE})
 EXTERNAL: Final = frozenset({names.LABEL_MANAGED_BY})
 EXTERNAL_MEMBER: Final = frozenset({names.LABEL_APP, names.LABEL_INSTANCE})
 _ADDRESS: Final = frozenset({names.LABEL_APP, names.LABEL_MANAGED_BY})
-_BIT_PREFIX: Final = f"{names.GROUP}/tag-"
+_PREFIX: Final = f"{names.GROUP}/tag-"
 _VALUES: Final = {names.LABEL_APP: "redoubt", names.LABEL_MANAGED_BY: names.FIELD_MANAGER}
+
+
+def namespace_tag(namespace: str) -> str:
+    """The name carries the namespace, so a Pod that is restored elsewhere simply lacks its new tag."""
+    return f"{_PREFIX}namespace-{fingerprint(namespace)}"
 
 
 def address_tags(shard: int, number: int) -> frozenset[str]:
     """Return the tags of a stable address. No two addresses have the same tags."""
     return _ADDRESS.union(
-        f"{_BIT_PREFIX}{part}-{1 << bit}"
+        f"{_PREFIX}{part}-{1 << bit}"
         for part, value in (("shard", shard), ("address", number))
         for bit in range(value.bit_length())
         if value >> bit & 1
@@ -46,7 +53,7 @@ def tags_in(labels: Mapping[str, str]) -> frozenset[str]:
 
 def is_tag(label: str) -> bool:
     """Return whether a label name is that of a tag."""
-    return label in STANDARD or label.startswith(_BIT_PREFIX)
+    return label in STANDARD or label.startswith(_PREFIX)
 
 
 def _value(tag: str, cluster: str) -> str:

@@ -15,6 +15,7 @@ from typing import Any, Final
 from redoubt_operator.model import names
 from redoubt_operator.model.observation import ClusterMeta, Manifest
 from redoubt_operator.model.pool_node import HOSTNAME_LABEL
+from redoubt_operator.model.selector_tags import namespace_tag, tag_labels
 from redoubt_operator.plan.manifests.objects import (
     AUTH_PATH,
     CONFIG_FILE,
@@ -79,7 +80,8 @@ def pod(
     name = names.pod_name(meta.name, shard, serial)
     manifest = owned_object("v1", "Pod", name, meta, {"spec": _pod_spec(spec, meta, shard, name, claim_name)})
     metadata = manifest["metadata"]
-    metadata["labels"] = {**template.labels, **metadata["labels"]}
+    tag = tag_labels([namespace_tag(meta.namespace)], meta.name)
+    metadata["labels"] = {**template.labels, **metadata["labels"], **tag}
     # A single member without a volume would lose its keys at every scale-down of Cluster Autoscaler.
     safe = {SAFE_TO_EVICT: "true"} if claim_name or spec.replicas_per_shard else {}
     metadata["annotations"] = {**safe, **template.annotations, names.ANNOTATION_REVISION: revision(spec)}

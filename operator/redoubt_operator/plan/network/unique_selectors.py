@@ -21,13 +21,13 @@ from redoubt_operator.plan.network.routing import is_selected
 
 
 def tag_pods(view: ClusterView, addresses: Iterable[Address], draft: Draft) -> None:
-    """Give every Pod the tags of all stable addresses, because a vacant address can select any Pod."""
+    """Give every Pod the tags of the namespace and of all addresses, since a vacant one selects any Pod."""
     wanted = {tag for one in addresses for tag in selector_tags.address_tags(one.shard, one.number)}
-    wanted -= selector_tags.STANDARD
-    for server in view.servers if wanted else ():
+    wanted = wanted - selector_tags.STANDARD | {selector_tags.namespace_tag(view.seen.meta.namespace)}
+    for server in view.servers:
         if missing := wanted - server.pod.tags:
             labels = selector_tags.tag_labels(missing, view.seen.meta.name)
-            because = f"Pod {server.pod.name} needs the labels by which the stable addresses select it."
+            because = f"Pod {server.pod.name} needs the labels by which the Services select it."
             draft.actions.append(LabelPod(server.pod.name, server.pod.uid, labels, because, server.shard))
             draft.requeue(WAITING_S)
 
@@ -35,7 +35,7 @@ def tag_pods(view: ClusterView, addresses: Iterable[Address], draft: Draft) -> N
 def with_unique_selector(service: Manifest, view: ClusterView, live: Manifest | None) -> Manifest:
     """Return a Service with its tags in the selector. `live` is the existing Service of that name."""
     cluster, selector = view.seen.meta.name, service["spec"]["selector"]
-    tags = _tags_of(service, cluster)
+    tags = _tags_of(service, cluster) | {selector_tags.namespace_tag(view.seen.meta.namespace)}
     lacking = [one.pod for one in view.servers if not tags <= one.pod.tags and is_selected(one, selector)]
     # A Service that already has its tags keeps them for a new Pod, which this plan labels.
     is_tagged = live is None or tags <= selector_tags.tags_in(live.get("spec", {}).get("selector") or {})
@@ -51,7 +51,7 @@ def without_tags(selector: Mapping[str, str]) -> dict[str, str]:
 
 
 def _tags_of(service: Manifest, cluster: str) -> frozenset[str]:
-    """The headless Service needs no tag, and only the read Service has the role in its selector."""
+    """The headless Service needs no further tag, and only the read Service has the role in its selector."""
     name, labels = service["metadata"]["name"], service["metadata"]["labels"]
     if is_address(service):
         return selector_tags.address_tags(int(labels[names.LABEL_SHARD]), int(labels[names.LABEL_ADDRESS]))

@@ -45,6 +45,7 @@ def test_a_pod_is_labelled_and_owned():
         "redoubt.dev/cluster": "cart",
         "redoubt.dev/shard": "1",
         "redoubt.dev/serial": "4",
+        "redoubt.dev/tag-namespace-8d9001d32c6a703d": "true",
     }
     assert metadata["ownerReferences"][0]["controller"] is True
 

@@ -62,6 +62,20 @@ def test_no_write_repeats_a_selector_in_failovers_updates_and_a_scale_in(spec: d
     assert (are_unique(world), hidden_pods(world)) == (True, [])
 
 
+@pytest.mark.parametrize("is_released", [False, True])
+def test_clusters_of_one_name_in_two_namespaces_share_no_selector(is_released: bool) -> None:
+    found = []
+    for namespace in ("staging", "production"):
+        world = World(PAIR)
+        world.meta = replace(world.meta, namespace=namespace)
+        world.converge()
+        if is_released:
+            as_released(world)
+            world.converge()
+        found += [frozenset(one.items()) for one in selectors(world).values()]
+    assert len(set(found)) == len(found)
+
+
 def test_an_existing_cluster_gets_its_tags_without_a_restart_or_a_gap() -> None:
     world = World(PAIR)
     world.converge()
@@ -96,7 +110,8 @@ def test_a_refused_label_hides_no_pod() -> None:
     for _ in range(20):
         world.reconcile()
         world.step()
-    tagless = {name for name, host in world.hosts.items() if host.pod.tags == selector_tags.STANDARD}
+    created = {*selector_tags.STANDARD, selector_tags.namespace_tag(world.meta.namespace)}
+    tagless = {name for name, host in world.hosts.items() if host.pod.tags == created}
     assert (tagless, hidden_pods(world)) == (set(world.hosts), [])
 
 
