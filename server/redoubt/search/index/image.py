@@ -27,6 +27,7 @@ from __future__ import annotations
 
 from array import array
 from collections.abc import Generator, Iterator
+from dataclasses import dataclass
 from typing import Any, Final
 
 from pyroaring import BitMap
@@ -173,6 +174,20 @@ def _graphs(name: bytes, store: VectorStore) -> Iterator[list[Any] | None]:
         for some in nodes_of(store.table, graph):
             yield some and [NODES, name, *some]
         yield [GRAPH, name, not graph.is_damaged]
+
+
+@dataclass(slots=True, eq=False)
+class Image:
+    """A loaded index. If the image is trusted, only the doubtful documents can differ from the keys."""
+
+    index: Index
+    keys_checksum: int  # 0 without a seal
+    doubtful_ids: BitMap
+    doubtful_keys: KeySet
+    is_accepted: bool = False
+
+    def is_trusted(self) -> bool:
+        return self.is_accepted and self.doubtful_keys.is_complete
 
 
 class ImageReader:

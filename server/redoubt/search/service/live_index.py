@@ -36,10 +36,10 @@ from redoubt.search.pipeline.document_filter import DocumentFilter
 if TYPE_CHECKING:
     from redoubt.data.keyspace.database import Keyspace
     from redoubt.data.types.value import Value
+    from redoubt.search.index.image import Image
     from redoubt.search.schema import Definition
     from redoubt.search.service.catalog import Record
     from redoubt.search.service.index_failure import Failure
-    from redoubt.search.service.stored_indexes import Image
     from redoubt.state.server import ServerState
 
 log = logging.getLogger("redoubt")

@@ -22,7 +22,6 @@ import sys
 from collections import defaultdict
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing
-from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 from zlib import crc32
 
@@ -34,11 +33,9 @@ from redoubt.search.service.backfill_memory import BACKFILL_MEMORY_MAX
 from redoubt.search.service.prefixes import PrefixTable
 
 if TYPE_CHECKING:
-    from pyroaring import BitMap
-
-    from redoubt.search.index.image import ImageReader
+    from redoubt.search.index.image import Image, ImageReader
     from redoubt.search.index.index import Index
-    from redoubt.search.index.seal import KeySet, Trace
+    from redoubt.search.index.seal import Trace
     from redoubt.search.service.catalog import Record
     from redoubt.search.service.live_index import LiveIndex
     from redoubt.state.server import ServerState
@@ -58,20 +55,6 @@ _LAST: Final = b"."
 FREE_BYTES_MIN: Final = 4 << 20
 
 Identity = tuple[int, bytes, tuple[bytes, ...]]
-
-
-@dataclass(slots=True, eq=False)
-class Image:
-    """A loaded index. If the image is trusted, only the doubtful documents can differ from the keys."""
-
-    index: Index
-    keys_checksum: int  # 0 without a seal
-    doubtful_ids: BitMap
-    doubtful_keys: KeySet
-    is_accepted: bool = False
-
-    def is_trusted(self) -> bool:
-        return self.is_accepted and self.doubtful_keys.is_complete
 
 
 def pieces_of(indexes: list[LiveIndex], checksum: Callable[[], int]) -> Iterator[bytes]:
@@ -214,6 +197,7 @@ class StoredIndexes(KeyListener):
     def _end(
         self, identity: Identity, reader: ImageReader, keys_checksum: int = 0, rules: bytes = b""
     ) -> None:
+        from redoubt.search.index.image import Image
         from redoubt.search.index.tokenizer import rules_of
 
         if keys_checksum and rules != rules_of(reader.index.definition.language):
