@@ -310,9 +310,13 @@ def _value_of(ctx: Session, key: bytes, payload: bytes) -> tuple[Value, int]:
 
 def _read_unguarded(ctx: Session, source: RdbSource, payload: bytes) -> Value:
     """Read a value, and measure the memory after each step. Its size does not follow from the payload's."""
+
+    def require_room() -> None:
+        ctx.require_growth(UNCHECKED_BYTES + 1 + source.bytes_to_finish())
+
     ctx.begin_writing()
     try:
-        value = read_in_steps(source, payload, lambda: ctx.require_growth(UNCHECKED_BYTES + 1))
+        value = read_in_steps(source, payload, require_room)
         ctx.require_growth(min(size_of(value), UNCHECKED_BYTES + 1))
     except NoRoom as refusal:
         # The value itself has filled the memory, so waiting for room would repeat the command forever.

@@ -178,6 +178,10 @@ class RdbSource:
         self._at = self._committed = self._checksummed = 0
         return rest
 
+    def bytes_to_finish(self) -> int:
+        """Return the memory that the end of an interrupted long string will take at once."""
+        return 0 if self._loader is None else self._loader.bytes_to_finish()
+
     def give_up(self) -> list[bytes]:
         """Remove the current step's long strings, even if unfinished, and return them to be freed."""
         strings = list((self._long_strings or {}).values())

@@ -119,6 +119,10 @@ class StringLoader:
                 return None
         return text if text is not None and len(text) == self._length else None
 
+    def bytes_to_finish(self) -> int:
+        """Return the memory that `finish` allocates at once. The LZF library copies its result."""
+        return self._length * (2 if self._is_compressed else 1)
+
     def unfinished(self) -> bytes:
         """Return the buffer of an abandoned load so that the caller can free it. Its content is undefined."""
         return b""

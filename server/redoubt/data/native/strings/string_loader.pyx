@@ -87,6 +87,9 @@ cdef class StringLoader:
             return None
         return self.text
 
+    def bytes_to_finish(self):
+        return 0
+
     def unfinished(self):
         return self.text
 
