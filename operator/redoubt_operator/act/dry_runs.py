@@ -11,10 +11,11 @@ from typing import Final
 
 from redoubt_operator.kube.client import Kube
 from redoubt_operator.kube.errors import ApiError
-from redoubt_operator.kube.resources import PODS
+from redoubt_operator.kube.resources import LIMIT_RANGES, PODS
 from redoubt_operator.model.names import ANNOTATION_REVISION
 from redoubt_operator.model.observation import NO_ADMISSION, Admission, Manifest, Unknown
 from redoubt_operator.observe import projection
+from redoubt_operator.resource import quantity
 
 log = logging.getLogger(__name__)
 
@@ -27,12 +28,14 @@ class DryRuns:
 
     def __init__(self) -> None:
         self.admission: Admission | Unknown | None = None
+        self._answer: Admission | None = None  # The latest that came from a dry run.
         self._asked_at_s = -math.inf
 
     async def refresh(self, kube: Kube, pod: Manifest | None, now_s: float) -> None:
         """Submit the Pod of `Plan.dry_run`, or forget the answer if the plan has no such Pod.
 
-        An error keeps an answer for the same revision, because the replacement may have filled a quota.
+        A full quota refuses the dry run, so the default of a LimitRange then stands in for the answer.
+        Without one, an answer for the same revision stays, because the replacement may have filled the quota.
         """
         if pod is None:
             self.admission, self._asked_at_s = None, -math.inf
@@ -48,8 +51,23 @@ class DryRuns:
         except ApiError as error:
             log.debug("The dry run of a new member failed: %s", error)
             before, revision = self.admission, metadata["annotations"][ANNOTATION_REVISION]
-            if not isinstance(before, Admission) or before.revision != revision:
-                self.admission = NO_ADMISSION
+            if default_bytes := await _default_limit_bytes(kube, metadata["namespace"]):
+                self.admission = Admission(revision, default_bytes)
+            else:
+                is_kept = (
+                    isinstance(before, Admission) and before.revision == revision and before is self._answer
+                )
+                self.admission = before if is_kept else NO_ADMISSION
             return
         admitted = projection.pod(answer)
-        self.admission = Admission(admitted.revision, admitted.memory_limit_bytes)
+        self.admission = self._answer = Admission(admitted.revision, admitted.memory_limit_bytes)
+
+
+async def _default_limit_bytes(kube: Kube, namespace: str) -> int | None:
+    try:
+        ranges = await kube.list_objects(LIMIT_RANGES, namespace, {})
+    except ApiError:
+        return None
+    limits = (limit for one in ranges for limit in one["spec"].get("limits") or ())
+    texts = (limit.get("default", {}).get("memory") for limit in limits if limit["type"] == "Container")
+    return min(filter(None, map(quantity.bytes_of, filter(None, texts))), default=None)

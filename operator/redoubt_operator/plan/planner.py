@@ -93,7 +93,7 @@ from redoubt_operator.plan.rollout.master_spread import spread_masters
 from redoubt_operator.plan.rollout.member_proof import has_unproven_master
 from redoubt_operator.plan.rollout.node_drain import move_masters_off_cordoned_nodes
 from redoubt_operator.plan.rollout.passing_refusals import without_earlier_refusals, without_passing_refusals
-from redoubt_operator.plan.rollout.rolling_update import replace_outdated_pods
+from redoubt_operator.plan.rollout.rolling_update import may_add_member, replace_outdated_pods
 from redoubt_operator.plan.rollout.small_members import (
     leave_small_masters,
     report_small_members,
@@ -278,7 +278,7 @@ def _repair_shard(
 ) -> None:
     lock_out_earlier_leaders(view, shard, draft)
     repair_pods(spec, view, shard, draft, now_s)
-    if not delete_unused_claims(spec, view, shard, draft):
+    if not delete_unused_claims(spec, view, shard, draft) and may_add_member(spec, view, shard, draft):
         create_missing_pods(spec, view, shard, draft, now_s)
     delete_replaced_volumes(spec, shard, draft)
     if is_overridden or (shard.was_formed and shard.is_synchronous and starts_from_snapshots(view, shard)):

@@ -13,7 +13,11 @@ class Api:
     """Admits each Pod with the next memory limit, or refuses the Pod for None."""
 
     def __init__(self, *limits):
-        self.limits = list(limits)
+        self.limits, self.default = list(limits), None
+
+    async def list_objects(self, resource, namespace, labels):
+        limits = [{"type": "Pod"}, {"type": "Container", "default": {"memory": self.default}}]
+        return [{"spec": {"limits": limits}}] if self.default else []
 
     async def request(self, method, resource, namespace, query, body):
         assert (query, "name" in body["metadata"]) == ([("dryRun", "All")], False)
@@ -38,3 +42,12 @@ def test_a_refusal_ends_the_wait_for_a_first_answer_about_a_revision():
         run(dry_runs.refresh(api, pod, now_s))
         answers.append(dry_runs.admission)
     assert answers == [NO_ADMISSION, None, Admission("abc", 1024), NO_ADMISSION]
+
+
+def test_the_current_limit_range_answers_under_a_full_quota():
+    api, dry_runs, answers = Api(None, None, None), DryRuns(), []
+    for number, default in enumerate(("1Ki", "2Ki", None)):
+        api.default = default
+        run(dry_runs.refresh(api, POD, number * INTERVAL_S))
+        answers.append(dry_runs.admission)
+    assert answers == [Admission("abc", 1024), Admission("abc", 2048), NO_ADMISSION]

@@ -59,7 +59,10 @@ class Policed(Kubernetes):
         super().act(action)
 
     def dry_run(self, manifest: Mapping[str, Any], before: object) -> Admission | Unknown:
-        """Return a Pod as it would be admitted. If the quota refuses the Pod, an earlier answer stays."""
+        """Return a Pod as it would be admitted. If the quota refuses the Pod, an earlier answer stays.
+
+        The operator cannot read this default then, as with a webhook, so that small members still occur.
+        """
         pod = pod_of(self._with_defaults(manifest), 0, 0.0)
         if not self._is_full():
             return Admission(pod.revision, pod.memory_limit_bytes)

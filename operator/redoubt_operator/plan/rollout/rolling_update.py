@@ -179,25 +179,34 @@ def _update_shard(
         switch_over(shard, candidate, because, draft, is_leaving=True)
 
 
-def _is_replaceable(spec: ClusterSpec, view: ClusterView, victim: Server, draft: Draft) -> bool:
-    """Return whether a replica's successor would have the memory for the data. Otherwise say why not.
+def may_add_member(spec: ClusterSpec, view: ClusterView, shard: Shard, draft: Draft) -> bool:
+    """Return False while a complete shard waits for an additional member that would lack memory."""
+    is_additional = spec.members_per_shard <= len(shard.staying) < members_wanted(spec, view, shard)
+    if shard.master is None or not is_additional or view.fallback_for(shard.index):
+        return True
+    return not shard.has_proven_master or _is_replaceable(spec, view, shard.master, draft)
 
-    A successor that runs out of memory leaves the master with the only copy, and a revert does not change
-    a LimitRange. If the API server refuses the dry run, as under a full quota, only the successor can tell.
+
+def _is_replaceable(spec: ClusterSpec, view: ClusterView, member: Server, draft: Draft) -> bool:
+    """Return whether a member's successor would have the memory for the data. Otherwise say why not.
+
+    A master accepts only the writes that fit into its replicas, and a revert does not change a LimitRange.
+    A successor that is too small would therefore stop the writes or crash, until a person acts.
     """
-    shard, admission = view.shards[victim.shard], view.seen.admission
+    shard, admission = view.shards[member.shard], view.seen.admission
     is_spare = len(shard.staying) > spec.members_per_shard
     if memory_limit_bytes(spec) is not None or isinstance(admission, Unknown) or is_spare:
         return True
     if admission is None or admission.revision != view.revision:
         draft.requeue(SOON_S)
     elif flaw := memory_shortage(spec, shard, admission.memory_limit_bytes):
-        evidence = f"Pod {victim.pod.name} keeps running, because its replacement {flaw.phrase}"
+        evidence = f"Pod {member.pod.name} keeps running, because its replacement {flaw.phrase}"
         hint = f"{flaw.hint} {CORRECT_LIMIT_RANGE}"
-        draft.block(Blocker(BlockerReason.ROLL_HALTED, evidence, hint, victim.shard))
+        draft.block(Blocker(BlockerReason.ROLL_HALTED, evidence, hint, member.shard))
+        draft.requeue(WAITING_S)
     else:
         return True
-    draft.dry_run = replacement_of(spec, view, victim)
+    draft.dry_run = replacement_of(spec, view, member)
     return False
 
 

@@ -113,9 +113,9 @@ def halted_by_limit_range(**spec):
     return world
 
 
-@pytest.mark.parametrize("spec", [{"update": {"surge": False}}, {"storage": {"size": "1Gi"}}])
+@pytest.mark.parametrize("spec", [{}, {"replicasPerShard": 0}, {"storage": {"size": "1Gi"}}])
 @pytest.mark.parametrize("remedy", ["revert", "raise the limit", "correct the LimitRange"])
-def test_no_replica_is_given_up_for_a_pod_that_would_be_admitted_without_room(spec, remedy):
+def test_an_update_creates_no_pod_that_would_be_admitted_without_room(spec, remedy):
     world = filled(**UNLIMITED, **spec)
     before, world.default_limit_mib = world.uids(), 170
     world.edit(**RESTART)
