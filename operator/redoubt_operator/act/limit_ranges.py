@@ -1,6 +1,6 @@
 """Fit a job Pod into the namespace's LimitRanges.
 
-LimitRanges are read here only when such a Pod is created, so an ordinary reconcile sends no additional request.
+LimitRanges are read only for a new Pod, so an ordinary reconcile sends no additional request.
 """
 
 from redoubt_operator.kube.client import Kube

@@ -97,6 +97,7 @@ from redoubt_operator.plan.rollout.rolling_update import may_add_member, replace
 from redoubt_operator.plan.rollout.small_members import (
     leave_small_masters,
     report_small_members,
+    with_irreplaceable_members,
     with_small_members,
 )
 from redoubt_operator.plan.rollout.surge import with_default_surge, with_surge
@@ -160,6 +161,7 @@ def plan(
     report_bad_references(user_spec, draft)
     draft.keeps_site_term = step.spec.sites is not None and may_replace_original(seen)
     view = with_small_members(effective, view, draft, now_s)
+    view = with_irreplaceable_members(effective, view, draft)
     view = with_maintenance_window(effective, view, draft, now_s)
     working = last_working_spec(user_spec, effective, view, origin.text)
     view = with_member_move(effective, view, now_s)

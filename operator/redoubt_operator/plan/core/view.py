@@ -418,6 +418,7 @@ class ClusterView:
     pods_deferred: frozenset[str] = frozenset()  # Names of Pods whose replacement waits for the window.
     pods_admitted_small: frozenset[str] = frozenset()  # Names of Pods whose admitted limit is too low.
     pods_undersized: frozenset[str] = frozenset()  # Those of them for which a new Pod gets more memory.
+    pods_irreplaceable: frozenset[str] = frozenset()  # Crashed Pods with memory that a new Pod may lack.
     fallback: Fallback | None = None
     update_pause: Mapping[str, Any] | None = None  # status.pausedUpdate
     surge: Surge = Surge()

@@ -299,6 +299,7 @@ def _has_irreplaceable_memory(view: ClusterView, shard: Shard, server: Server) -
     small = shard.replicas if shard.master is None else [it for it in shard.staying if it.pod.name in lacking]
     limit = server.pod.memory_limit_bytes or math.inf
     is_larger = any(limit > (one.pod.memory_limit_bytes or math.inf) for one in small)
+    is_larger |= server.pod.name in view.pods_irreplaceable
     return is_larger and last is not None and _ran_well(last)
 
 

@@ -11,10 +11,10 @@ The role then moves on to a member with enough memory.
 from dataclasses import replace
 
 from redoubt_operator.model.blockers import BlockerReason
-from redoubt_operator.model.container_failures import lacked_memory
-from redoubt_operator.model.observation import Admission
+from redoubt_operator.model.container_failures import BACK_OFF, lacked_memory
+from redoubt_operator.model.observation import Admission, Unknown
 from redoubt_operator.plan.config.member_memory import room_bytes
-from redoubt_operator.plan.core.draft import UNHURRIED_S, Blocker, Draft
+from redoubt_operator.plan.core.draft import SOON_S, UNHURRIED_S, WAITING_S, Blocker, Draft
 from redoubt_operator.plan.core.view import ClusterView, Server, Shard
 from redoubt_operator.plan.failover.candidates import (
     best_candidate,
@@ -49,6 +49,31 @@ def with_small_members(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s
         and not memory_shortage(spec, view.shards[one.shard], limit)
     )
     return replace(view, pods_undersized=frozenset(names))
+
+
+def with_irreplaceable_members(spec: ClusterSpec, view: ClusterView, draft: Draft) -> ClusterView:
+    """Return the view with the crashed Pods that must restart in place, because that keeps their limit."""
+    crashed = [one for one in view.servers if one.pod.container.reason == BACK_OFF]
+    admission = view.seen.admission
+    if not crashed or memory_limit_bytes(spec) is not None:
+        return view
+    # A slow webhook must not delay a failover, during which the size of the data is unknown anyway.
+    served = [one for one in crashed if view.shards[one.shard].master is not None]
+    if served:
+        draft.dry_run = replacement_of(spec, view, served[0])
+    if isinstance(admission, Unknown):
+        return view
+    if admission is None or admission.revision != view.revision:
+        draft.requeue(SOON_S if served else WAITING_S)
+    else:
+        limit = admission.memory_limit_bytes
+        crashed = [
+            one
+            for one in crashed
+            if room_bytes(spec, limit) < room_bytes(spec, one.pod.memory_limit_bytes)
+            and (one not in served or lacks_room(spec, view.shards[one.shard], limit))
+        ]
+    return replace(view, pods_irreplaceable=frozenset(one.pod.name for one in crashed))
 
 
 def leave_small_masters(spec: ClusterSpec, view: ClusterView, draft: Draft) -> None:

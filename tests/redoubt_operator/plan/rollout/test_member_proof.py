@@ -196,6 +196,20 @@ def test_a_switchover_to_a_small_temporary_replica_does_not_remove_the_first_mem
     assert (world.uids(), world.master(0), world.count(Handover)) == (before, first, 2)
 
 
+@pytest.mark.parametrize("change", [{}, RESTART])
+@pytest.mark.parametrize(("new_mib", "is_kept"), [(170, True), (200, False), (256, False)])
+def test_a_crashed_member_is_not_replaced_by_a_pod_without_room(change, new_mib, is_kept):
+    world = filled(100, 256, storage={"size": "1Gi"}, **UNLIMITED)
+    world.run(20)
+    world.default_limit_mib = 170
+    world.edit(**change)
+    world.run(5)
+    first, world.default_limit_mib = world.master(0).pod, new_mib
+    world.kill(first.name, down_for=1_000)
+    world.run(10)
+    assert (first.uid in world.uids()) == is_kept
+
+
 def test_a_revert_reports_a_small_replica_until_the_limit_range_is_corrected():
     world = halted_by_limit_range(update={"surge": False})
     first = world.master(0)
