@@ -84,6 +84,8 @@ def test_the_kernel_and_its_twin_load_the_same_string(
         for at in range(0, len(data), portion_bytes):
             loader.add(data[at : at + portion_bytes])
         assert len(loader.unfinished()) <= length
+        # The memory of the string is either taken already, or announced.
+        assert len(loader.unfinished()) + loader.bytes_to_finish() >= length
         results.append(loader.finish())
         if is_compressed:
             assert module.decompressed(b"ab" + data + b"c", 2, 2 + len(data), length) == results[-1]
