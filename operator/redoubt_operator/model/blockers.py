@@ -243,7 +243,7 @@ class BlockerReason(DeclaredBlocker):
     MEMBER_TOO_SMALL = (
         BlockerType("MemberTooSmall", Priority.OPERATION, Stalls.NO),
         "A member has [too little memory](../how-to/maintenance.md#roll-back-a-failed-update) for the data "
-        "of its shard, and would reject writes as the master.",
+        "of its shard. Even as a replica, the member limits the data that the shard accepts.",
         "Set the limit in the hint, or correct the LimitRange.",
     )
     BUDGET_REFUSES = (
