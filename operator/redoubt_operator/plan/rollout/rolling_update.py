@@ -141,10 +141,10 @@ def _update_shard(
         or not master.is_staying
     ):
         never_synced = _never_synced_member(view, shard, wanted)
-        if never_synced is not None:
-            _remove(view, never_synced, draft)
-        else:
+        if never_synced is None:
             draft.block(_roll_waits(view, shard, wanted, now_s))
+        elif _is_replaceable(spec, view, never_synced, draft):
+            _remove(view, never_synced, draft)
         return
     if shard.index in view.surge.shards and lacks_external_address(spec, view, shard):
         return  # The load balancer of the additional member can take minutes.

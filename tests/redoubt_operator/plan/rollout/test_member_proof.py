@@ -210,6 +210,19 @@ def test_a_crashed_member_is_not_replaced_by_a_pod_without_room(change, new_mib,
     assert (first.uid in world.uids()) == is_kept
 
 
+def test_a_restarted_member_that_awaits_its_sync_is_not_replaced_by_a_pod_without_room():
+    world = filled(100, 256, storage={"size": "1Gi"}, **UNLIMITED)
+    before, world.default_limit_mib = world.uids(), 170
+    world.edit(**RESTART)
+    world.run(5)
+    [replica] = [one for one in world.hosts.values() if one is not world.master(0)]
+    for _ in range(3):
+        replica.server.synced = False
+        world.reconcile()
+    world.run(10)
+    assert world.uids() == before
+
+
 def test_a_revert_reports_a_small_replica_until_the_limit_range_is_corrected():
     world = halted_by_limit_range(update={"surge": False})
     first = world.master(0)
