@@ -10,6 +10,7 @@ The operator deletes a Pod in these cases:
 - A replica cannot reconnect to its master, although other replicas can.
 
 These rules never delete a serving master or a volume. A Pod without a running process gets no grace period.
+A Pod that ran well stays in CrashLoopBackOff if a new Pod would lack memory (rollout/small_members.py).
 volume_replacement.py handles the Pods that would fail again on the same volume.
 """
 

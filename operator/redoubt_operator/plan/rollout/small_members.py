@@ -6,6 +6,8 @@ Pod is larger and passes member_proof.py, and the rolling update or members/pod_
 
 A failover promotes a small member like any other, because that member still serves reads and deletions.
 The role then moves on to a member with enough memory.
+
+The same dry run keeps a crashed member in its Pod if a new Pod would be too small.
 """
 
 from dataclasses import replace
