@@ -98,17 +98,19 @@ def exporters(shard: Shard) -> list[Server]:
 
 def _best_replica(view: ClusterView, shard: Shard) -> Server | None:
     """Return the synced replica with the newest data. An excluded replica is the last choice."""
+    # Members are read one by one. The newest claim's owner can look like a replica, because it has won since
+    # its reply. Promoting any other member would make two masters.
+    for one in shard.servers:
+        if one.is_synced_replica and one.node_id in shard.owner_ids[:1]:
+            return one
     excluded_ids = read_record(view.seen.status).excluded_ids
     candidates = [one for one in shard.replicas if one.node_id not in excluded_ids] or shard.replicas
-    # Members are read one by one. A replica may already follow a sibling that was read before it won.
     node_ids = {one.node_id for one in candidates}
 
-    def rank(one: Server) -> tuple[bool, bool, int, int, int]:
+    def rank(one: Server) -> tuple[bool, int, int, int]:
         assert one.status is not None
-        follows_sibling = one.status.master_id in node_ids
-        # Around a switchover, two members seem to follow each other. Forcing the loser would lose writes.
-        is_loser = follows_sibling and one.node_id not in shard.owner_ids[:1]
-        return follows_sibling, is_loser, -one.status.data_epoch, -one.status.repl_offset, one.serial
+        # A follower also reveals a winner if its CLUSTER NODES could not be read.
+        return one.status.master_id in node_ids, -one.status.data_epoch, -one.status.repl_offset, one.serial
 
     return min(candidates, key=rank, default=None)
 

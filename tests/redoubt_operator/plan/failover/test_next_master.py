@@ -4,18 +4,21 @@ from __future__ import annotations
 
 import ast
 from dataclasses import replace
+from itertools import product
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 import redoubt_operator
+from redoubt_operator.model.actions import AssignMaster, ForceFailover
 from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.observation import MemberStatus, Unknown
 from redoubt_operator.model.tie_breaker import Entry, Record, State, format_record
 from redoubt_operator.model.timers import RETURN_S
 from redoubt_operator.plan.core.view_builder import build_view
 from redoubt_operator.plan.failover.next_master import Assign, Decision, Elect, Wait, next_master
+from redoubt_operator.plan.planner import plan
 from redoubt_operator.resource.spec import ClusterSpec
 from tests.redoubt_operator.world import World, running
 
@@ -117,3 +120,30 @@ def test_a_stale_replica_does_not_wait_for_the_volume_of_a_sibling() -> None:
     assert isinstance(decide(world, stale=True), Wait)
     world.volumes[claim.name] = (replace(claim, is_terminating=True), disk)
     assert isinstance(decide(world, stale=True), Elect)
+
+
+@pytest.mark.parametrize("spec", [TRIO, {"shards": 2, "replicasPerShard": 2}], ids=["trio", "two shards"])
+@pytest.mark.parametrize("winner", ["demo-0-1", "demo-0-2"])
+@pytest.mark.parametrize("has_crashed", [False, True], ids=["switchover", "failover"])
+@pytest.mark.parametrize("is_synced", [False, True], ids=["syncing", "synced"])
+def test_no_order_of_replies_around_an_election_deposes_its_winner(spec, winner, has_crashed, is_synced):
+    """Members are read one by one, so each reply can be from before or after the election."""
+    world = running(spec, elects=False)
+    if has_crashed:
+        world.kill(MASTER, down_for=5)
+    before = world.observe()
+    world.plane.promote(world.hosts[winner].server)
+    world.plane.gossip()
+    world.plane.follow()
+    after = world.observe()
+    later = [
+        replace(one, status=replace(one.status, synced=is_synced))
+        if isinstance(one.status, MemberStatus) and one.status.master_id == world.hosts[winner].disk.node_id
+        else one
+        for one in after.members
+    ]
+    for members in product(*zip(before.members, later, strict=True)):
+        if members != before.members:
+            actions = plan(world.spec, replace(after, members=members), world.now_s).actions
+            promoted = {one.target.pod for one in actions if isinstance(one, AssignMaster | ForceFailover)}
+            assert promoted <= {winner}
