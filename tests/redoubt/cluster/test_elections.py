@@ -133,6 +133,19 @@ def test_a_candidate_with_a_rival_in_its_epoch_soon_retries_in_the_next_epoch() 
     assert epochs_asked(made) == {4, 5}
 
 
+def test_a_candidate_waits_for_slow_votes_although_a_rival_has_started_a_later_epoch() -> None:
+    made = stage(
+        WITH_SIBLING.replace(f"slave {MASTER} 0 1 1 connected\nvars", f"slave {SECOND} 0 1 2 connected\nvars")
+    )
+    fail(made)
+    ask_for_itself(made.peers[SIBLING], 5)
+    made.talk(300)
+    assert epochs_asked(made) == {4}
+    vote(made.peers[SECOND], 4)
+    vote(made.peers[THIRD], 4)
+    assert made.cluster.topology.myself.is_master
+
+
 @pytest.mark.parametrize("is_forced", [False, True])
 def test_a_candidate_lets_a_forced_sibling_have_the_next_epoch(is_forced: bool) -> None:
     made = stage(WITH_SIBLING)

@@ -90,7 +90,7 @@ class Election:
         self.epoch = 0
         self.rank = 0
         self.votes: list[str] = []  # IDs of the voters that granted a vote
-        self.rivals: list[str] = []  # IDs of other shards' candidates in this epoch or a later one
+        self.rivals: list[str] = []  # IDs of other shards' candidates in this epoch
         # Set by a manual failover: request votes although the master has not failed.
         self.is_forced = False
         # Returns why this node must not start a failover by itself, or "". `Cluster` sets the function. A
@@ -307,12 +307,16 @@ class Election:
                 self.bus.send_to(voter, self._request(), now_ms)
 
     def heard_rival(self, rival: ClusterNode, request: Message) -> None:
-        """Record another candidate. Voters vote once per epoch, and never in an older epoch."""
+        """Record another candidate. Voters vote once per epoch.
+
+        A candidate in a later epoch is no rival. It has usually seen this node's request, and so have the
+        voters. If each candidate answered a later epoch with a new one, slow votes would always be too late.
+        """
         if self.phase != ASKING:
             return
         if rival.master is self.topology.myself.master:
             self._has_forced_sibling = self._has_forced_sibling or request.mflags & messages.FORCE_ACK != 0
-        elif request.current_epoch >= self.epoch and rival.node_id not in self.rivals:
+        elif request.current_epoch == self.epoch and rival.node_id not in self.rivals:
             self.rivals.append(rival.node_id)
 
     def _retry_ms(self) -> int:
