@@ -25,7 +25,7 @@ that address leads to another node, and does so even if it persists data.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from redoubt.clients import blocking, holds, keepalives
 from redoubt.clients.cluster_visibility import can_find_master
@@ -37,10 +37,7 @@ from redoubt.cluster.model.topology import Topology
 from redoubt.config.safety_timers import SWITCHOVER_MS
 from redoubt.resp.replies import OK, ErrorReply, Reply
 from redoubt.state import wait_reasons
-from redoubt.state.server import ServerState, Waiter
-
-if TYPE_CHECKING:
-    from redoubt.state.server import Session
+from redoubt.state.server import ServerState, Session, Waiter
 
 # How long a former master keeps answering MOVED before it exits.
 LINGER_MS: Final = 300
@@ -210,24 +207,19 @@ class Switchover(QueryListener):
 
 
 class SwitchoverWaiter(Waiter):
-    """A client that is blocked in REDOUBT HANDOVER."""
+    """A client that is blocked in REDOUBT HANDOVER. The switchover continues if the client disconnects."""
 
     def __init__(self, ctx: Session, switchover: Switchover) -> None:
         super().__init__(0)
         self.ctx = ctx
         self.switchover = switchover
-        self.is_abandoned = False
         holds.block(ctx, self, wait_reasons.OPERATION)
-
-    def abandoned(self, ctx: Session) -> None:
-        """Continue the switchover without the client."""
-        self.is_abandoned = True
 
     def tick(self, now_ms: int) -> bool:
         """Advance the switchover. At its end, reply to the client and return False."""
         if self.switchover.tick(now_ms) and not self.switchover.is_switched:
             return True
-        if not self.is_abandoned and self.ctx.wait.waiter is self:
+        if self.ctx.wait.waiter is self:
             blocking.unblock(self.ctx, outcome(self.switchover))
         return False
 
