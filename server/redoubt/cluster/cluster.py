@@ -85,7 +85,7 @@ class Cluster(ClusterRouter):
         self.gossip = Gossip(state, self.topology, self.bus)
         self.failures = FailureDetector(state, self.topology, self.bus, self.gossip, self.file)
         self.membership = Membership(state, self.topology, self.bus, self.file, self.failures)
-        self.roles = Roles(state, self.topology, self.bus, self.file)
+        self.roles = Roles(state, self.topology, self.file)
         sweeper = SlotSweeper(state, self.topology)
         self.claims = SlotClaims(state, self.topology, self.bus, self.file, self.roles, sweeper)
         self.voter = Voter(state, self.topology, self.bus, self.file)
@@ -102,9 +102,7 @@ class Cluster(ClusterRouter):
             self.voter,
             self.lease,
         )
-        self.manual_failover = ManualFailover(
-            state, self.topology, self.bus, self.gossip, self.claims, self.election
-        )
+        self.manual_failover = ManualFailover(state, self.topology, self.bus, self.gossip, self.election)
         self.gate = WriteGate(state, self.topology, self.gossip, self.lease)
         member = Member(state, self.topology, self.file, self.settle)
         self.synchronous = SynchronousShard(member, self.manual_failover, self.gate, self.failures)

@@ -21,7 +21,6 @@ from typing import Final
 from redoubt.clients import pauses
 from redoubt.cluster.bus.gossip import Gossip
 from redoubt.cluster.bus.transport import Bus
-from redoubt.cluster.failover.claims import SlotClaims
 from redoubt.cluster.failover.election import ASKING, POLL_MS, Election
 from redoubt.cluster.failover.notice import Notice
 from redoubt.cluster.failover.predecessor import Predecessor
@@ -42,19 +41,12 @@ class ManualFailover:
     """The manual failover in progress on this node, as the master or as the replica."""
 
     def __init__(
-        self,
-        state: ServerState,
-        topology: Topology,
-        bus: Bus,
-        gossip: Gossip,
-        claims: SlotClaims,
-        election: Election,
+        self, state: ServerState, topology: Topology, bus: Bus, gossip: Gossip, election: Election
     ) -> None:
         self.state = state
         self.topology = topology
         self.bus = bus
         self.gossip = gossip
-        self.claims = claims
         self.election = election
         self.notice = Notice(state.config, topology, gossip)
         self.predecessor = Predecessor(state, topology)

@@ -11,7 +11,6 @@ from __future__ import annotations
 import logging
 
 from redoubt.cluster.bus.config_file import ConfigFile
-from redoubt.cluster.bus.transport import Bus
 from redoubt.cluster.model.nodes import ClusterNode, new_id
 from redoubt.cluster.model.ports import replication_port
 from redoubt.cluster.model.topology import Topology
@@ -23,10 +22,9 @@ log = logging.getLogger("redoubt")
 class Roles:
     """Applies role changes of this node."""
 
-    def __init__(self, state: ServerState, topology: Topology, bus: Bus, file: ConfigFile) -> None:
+    def __init__(self, state: ServerState, topology: Topology, file: ConfigFile) -> None:
         self.state = state
         self.topology = topology
-        self.bus = bus
         self.file = file
         # Counts changes of role or master, so that work for the previous role can be abandoned.
         self.changes = 0
