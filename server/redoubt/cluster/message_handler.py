@@ -125,7 +125,7 @@ class MessageHandler(BusHandler):
             cluster.manual_failover.notice.heard(sender, now_ms)
         cluster.manual_failover.predecessor.heard(sender, message)
         if topology.myself.master is sender:
-            cluster.manual_failover.heard_master(message, now_ms)
+            cluster.manual_failover.heard_master(sender, message, now_ms)
             revive_link(cluster.state, sender)
 
     def _handle_ping(self, link: BusLink, sender: ClusterNode | None, message: Message, now_ms: int) -> None:

@@ -126,11 +126,8 @@ class ManualFailover:
             # Voters without the FAIL flag ignored the running election. A forced request needs no flag.
             self.election.ask_again(now_ms)
 
-    def heard_master(self, message: Message, now_ms: int) -> None:
+    def heard_master(self, master: ClusterNode, message: Message, now_ms: int) -> None:
         """Read the final offset, or an order to take over, from the master's header."""
-        master = self.topology.myself.master
-        if master is None:
-            return
         if self._presumes_failure and self._may_serve(master):
             log.warning("Abandoning the forced failover, because the master serves again.")
             self.cancel()
