@@ -216,8 +216,7 @@ class SlotClaims:
         # A higher epoch would beat a successor's claim, or the target's claim to granted slots.
         if sender.node_id <= myself.node_id or self.topology.grants or self.bus.hides_slots:
             return
-        self.topology.current_epoch += 1
-        self.take_epoch(self.topology.current_epoch)
+        self.take_epoch(self.topology.current_epoch + 1)
 
     def bump_epoch(self) -> bool:
         """Take a new highest epoch without consensus. Return False if this node already has the highest."""
@@ -225,8 +224,7 @@ class SlotClaims:
         epoch_max = self.topology.config_epoch_max()
         if myself.config_epoch and myself.config_epoch == epoch_max:
             return False
-        self.topology.current_epoch = epoch_max + 1
-        self.take_epoch(self.topology.current_epoch)
+        self.take_epoch(epoch_max + 1)
         return True
 
     def take_epoch(self, epoch: int) -> None:

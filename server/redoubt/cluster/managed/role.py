@@ -338,11 +338,11 @@ class ManagedRole:
         # would refuse the full sync forever.
         if slots or self.boot_epoch:
             # Another member may have won an election while this node was down, and then crashed too.
-            self.topology.current_epoch = max(self.topology.config_epoch_max(), epoch_seen) + 1
+            epoch = max(self.topology.config_epoch_max(), epoch_seen) + 1
             if breaks_tie:
-                self.topology.current_epoch += TIE_BREAK_EPOCHS
+                epoch += TIE_BREAK_EPOCHS
             self.topology.set_owners(slots, myself)
-            self.claims.take_epoch(self.topology.current_epoch)
+            self.claims.take_epoch(epoch)
         self._assign()
         self.gossip.announce(now_ms)
         return OK
