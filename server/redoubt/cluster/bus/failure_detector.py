@@ -175,7 +175,7 @@ class FailureDetector:
         """Set and broadcast FAIL if this node and a majority of the voters suspect `node`."""
         if not node.flags & PFAIL or node.is_failed:
             return
-        needed = self.topology.quorum() - int(self.topology.is_voter(self.topology.myself))
+        needed = self.topology.other_votes_needed()
         if len(node.reports) < needed or self.report_count(node, now_ms) < needed:
             return
         log.warning("Marking node %s as failing (quorum reached).", node.node_id)

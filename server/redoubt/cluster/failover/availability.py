@@ -62,8 +62,7 @@ class Availability:
         """Return whether this master must still wait to learn whether it was replaced."""
         if self.gate.is_closed:
             return True
-        myself = self.topology.myself
-        if all(voter.is_redoubt for voter in self.topology.voters() if voter is not myself):
+        if all(voter.is_redoubt for voter in self.topology.other_voters()):
             return False
         if now_ms - self._started_ms < WRITABLE_DELAY_MS:
             return True

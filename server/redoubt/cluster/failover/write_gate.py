@@ -24,7 +24,6 @@ from redoubt.clients import pauses
 from redoubt.cluster.bus.gossip import Gossip
 from redoubt.cluster.failover.late_replies import LateReplies
 from redoubt.cluster.failover.witness_lease import WitnessLease
-from redoubt.cluster.model.nodes import ClusterNode
 from redoubt.cluster.model.topology import Topology
 from redoubt.command_table.declare import MAY_REPLICATE, WRITE
 from redoubt.config.safety_timers import FOREVER_MS, REPEAT_MS, majority_lease_ms, probe_ms, stall_ms
@@ -68,7 +67,7 @@ class WriteGate:
         """Return whether this master is confirmed, and has renewed each of its leases since this time."""
         if not self.is_confirmed(now_ms) or self.lease.renewed_ms() < since_ms:
             return False
-        heard_ms = [voter.heard_ms for voter in self._others()]
+        heard_ms = [voter.heard_ms for voter in self.topology.other_voters()]
         return not self.needs_quorum() or self._of_majority(heard_ms) >= since_ms
 
     def is_needed(self) -> bool:
@@ -78,7 +77,7 @@ class WriteGate:
 
     def needs_quorum(self) -> bool:
         """Return whether this node is a master with slots that is not a majority on its own."""
-        return self.topology.myself.owns_slots and self._others_needed() > 0
+        return self.topology.myself.owns_slots and self.topology.other_votes_needed() > 0
 
     # The two checks.
 
@@ -154,7 +153,7 @@ class WriteGate:
         deadline_ms = self.lease.end_ms()
         if self.needs_quorum():
             timeout_ms = self.state.config.cluster_node_timeout
-            heard_ms = self._of_majority([voter.heard_ms for voter in self._others()])
+            heard_ms = self._of_majority([voter.heard_ms for voter in self.topology.other_voters()])
             majority_ms = heard_ms + majority_lease_ms(timeout_ms)
             deadline_ms = min(deadline_ms, majority_ms, now_ms + stall_ms(timeout_ms))
         if now_ms <= deadline_ms:
@@ -169,7 +168,7 @@ class WriteGate:
         deadline_ms = self.lease.end_ms() if self.is_needed() else FOREVER_MS
         if self.needs_quorum():
             # The deadline counts from the PINGs, because this process may have been frozen since.
-            confirmed_ms = self._of_majority([voter.answered_ms for voter in self._others()])
+            confirmed_ms = self._of_majority([voter.answered_ms for voter in self.topology.other_voters()])
             if confirmed_ms < self._closed_ms:
                 return
             deadline_ms = min(deadline_ms, confirmed_ms + stall_ms(self.state.config.cluster_node_timeout))
@@ -207,7 +206,7 @@ class WriteGate:
         awaited = "a witness or the operator" if now_ms > self.lease.end_ms() else "a majority of the masters"
         log.warning("Pausing writes until %s confirms this master's slots.", awaited)
         pauses.pause(self.state, PAUSE_REASON, False, 0)
-        for voter in self._others():
+        for voter in self.topology.other_voters():
             self.gossip.ping(voter, now_ms)
 
     def release_writes(self) -> None:
@@ -216,17 +215,9 @@ class WriteGate:
 
     # The voters.
 
-    def _others(self) -> list[ClusterNode]:
-        myself = self.topology.myself
-        return [voter for voter in self.topology.voters() if voter is not myself]
-
-    def _others_needed(self) -> int:
-        """Return how many other voters a majority needs."""
-        return self.topology.quorum() - int(self.topology.is_voter(self.topology.myself))
-
     def _of_majority(self, times_ms: list[int]) -> int:
         """Return the latest time that a majority has reached, given a time for each other voter."""
-        needed = self._others_needed()
+        needed = self.topology.other_votes_needed()
         return sorted(times_ms, reverse=True)[needed - 1] if needed <= len(times_ms) else 0
 
     def _probe(self, now_ms: int) -> None:
@@ -238,9 +229,9 @@ class WriteGate:
         is_asking = self.is_closed and now_ms - self._asked_ms >= REPEAT_MS
         if is_asking:
             self._asked_ms = now_ms
-        others = self._others()
+        others = self.topology.other_voters()
         heard = len([voter for voter in others if now_ms - voter.heard_ms <= quiet_ms])
-        missing = max(self._others_needed(), VOTERS_HEARD_MIN) - heard
+        missing = max(self.topology.other_votes_needed(), VOTERS_HEARD_MIN) - heard
         first = int(self.state.random.random() * len(others))  # so that nodes do not all ping the same voters
         for voter in others[first:] + others[:first]:
             owes_answer = is_asking and voter.answered_ms < max(self._closed_ms, now_ms - quiet_ms)

@@ -294,10 +294,9 @@ class ManagedRole:
     def _end_voters(self) -> None:
         """Clear the voter list. The master goes last, or the other voters could elect a second master."""
         topology = self.topology
-        myself = topology.myself
         version = topology.voters_version
-        others = [node for node in topology.voters() if node is not myself]
-        if myself.owns_slots and any(node.voters_version <= version for node in others):
+        others = topology.other_voters()
+        if topology.myself.owns_slots and any(node.voters_version <= version for node in others):
             return
         topology.set_voters([], max([version + 1, *[node.voters_version for node in others]]))
         self.file.mark(is_urgent=True)

@@ -135,12 +135,19 @@ class Topology:
             return [self.nodes[node_id] for node_id in self.voter_ids if node_id in self.nodes]
         return self.masters()
 
+    def other_voters(self) -> list[ClusterNode]:
+        return [voter for voter in self.voters() if voter is not self.myself]
+
     def is_voter(self, node: ClusterNode) -> bool:
         return node.node_id in self.voter_ids if self.voter_ids else node.owns_slots
 
     def quorum(self) -> int:
         """Return the size of a majority. Listed voters count even if they are unknown."""
         return (len(self.voter_ids) or len(self._owning)) // 2 + 1
+
+    def other_votes_needed(self) -> int:
+        """Return how many other voters form a majority together with this node."""
+        return self.quorum() - int(self.is_voter(self.myself))
 
     def reachable_voter_count(self) -> int:
         """Count the voters that are neither PFAIL nor FAIL."""

@@ -211,9 +211,7 @@ class Leader:
             self.member.record.floors[myself.shard_id] = number
             self.member.save()
         voters = topology.voters()
-        silent = [
-            one.node_id for one in voters if one is not myself and one.node_id not in self._voters.reports
-        ]
+        silent = [one.node_id for one in topology.other_voters() if one.node_id not in self._voters.reports]
         self._voters.ask(silent)
         if self.roster.groups[0].is_arbitrated and self._awaits_future_voters(self._voters):
             return False
@@ -233,7 +231,6 @@ class Leader:
             not node.is_suspected
             and node.node_id not in poll.reports
             and node.node_id not in poll.unsupported
-            for voter in self.topology.voters()
-            if voter is not self.topology.myself
+            for voter in self.topology.other_voters()
             for node in voter.replicas
         )
