@@ -369,13 +369,10 @@ class ManagedRole:
 
     def _shard_slots(self) -> int:
         """Return the slots of this node's shard, without granted slots."""
-        head = self.topology.my_master()
-        return head.slots & ~self.topology.granted() if head is not None else 0
+        return self.topology.owned_by_shard() & ~self.topology.granted()
 
     def _stale(self, slots: int, epoch_seen: int) -> ErrorReply | None:
-        known = max(
-            (node.config_epoch for node in self.topology.nodes.values() if node.slots & slots), default=0
-        )
+        known = max([node.config_epoch for node in self.topology.owners_of(slots)], default=0)
         if known > epoch_seen:
             return ErrorReply(b"STALE the slots are held at config epoch %d" % known)
         return None
