@@ -38,11 +38,10 @@ class Answer:
 class Confirmation(QueryListener):
     """The running queries and the answers so far."""
 
-    def __init__(self, state: ServerState, topology: Topology) -> None:
+    def __init__(self, state: ServerState, topology: Topology, slots: int) -> None:
         self.state = state
         self.topology = topology
-        # Granted slots may rightly have another owner. Their outcome is resolved once this node serves again.
-        self.boot_slots = topology.myself.slots & ~topology.granted() or topology.myself.slots
+        self.boot_slots = slots
         self.boot_epoch = topology.myself.config_epoch
         self.answers: dict[str, Answer] = {}
         self._asked_ms = 0

@@ -145,15 +145,18 @@ class ManagedRole:
         self.unsaved_writes.read()
         if myself.is_replica and myself.master is not None:
             return
+        # A claim to granted slots comes from the migration's target, not from a successor. Their outcome is
+        # resolved once this node serves again.
+        kept_slots = myself.slots & ~self.topology.granted() or myself.slots
         if not myself.slots:
             self.phase = AWAITING
         elif self._has_shard_peers():
             self.phase = YIELDING
-            self.yielding = Yielding(self.state, self.topology, self.bus, self.gossip)
+            self.yielding = Yielding(self.state, self.topology, self.bus, self.gossip, kept_slots)
             self.yielding.begin(now_ms)
         else:
             self.phase = RESUMING
-            self.confirmation = Confirmation(self.state, self.topology)
+            self.confirmation = Confirmation(self.state, self.topology, kept_slots)
         self.state.set_gate(GATE_AWAITING, True)
         if self.boot_slots:
             pauses.wait_for_role(self.state, now_ms + ROLE_WAITS_MS, ROLE_WAIT_MS)

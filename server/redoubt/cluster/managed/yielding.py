@@ -32,14 +32,12 @@ SIBLINGS_FIRST_MS: Final = 1_000
 class Yielding:
     """The yielding phase of one node, from startup to its new role."""
 
-    def __init__(self, state: ServerState, topology: Topology, bus: Bus, gossip: Gossip) -> None:
+    def __init__(self, state: ServerState, topology: Topology, bus: Bus, gossip: Gossip, slots: int) -> None:
         self.state = state
         self.topology = topology
         self.bus = bus
         self.gossip = gossip
-        # A claim to granted slots comes from the migration's target, not from a successor.
-        slots = topology.myself.slots
-        self.boot_slots = slots & ~topology.granted() or slots
+        self.boot_slots = slots
         self.boot_epoch = topology.myself.config_epoch
         self._siblings = {node.node_id for node in topology.myself.replicas}
         self._began_ms = 0
