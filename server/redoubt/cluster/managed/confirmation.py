@@ -27,14 +27,6 @@ from redoubt.state.server import ServerState
 ASK_EVERY_MS: Final = 300
 
 
-class Answer:
-    """The owner of this node's slots according to one peer."""
-
-    def __init__(self, owner_id: str, epoch: int) -> None:
-        self.owner_id = owner_id
-        self.epoch = epoch
-
-
 class Confirmation(QueryListener):
     """The running queries and the answers so far."""
 
@@ -43,7 +35,7 @@ class Confirmation(QueryListener):
         self.topology = topology
         self.boot_slots = slots
         self.boot_epoch = topology.myself.config_epoch
-        self.answers: dict[str, Answer] = {}
+        self.answers: dict[str, str] = {}  # the owner's ID by peer, or "" if that owner's epoch is outdated
         self._asked_ms = 0
         self._queries: list[PeerQuery] = []
 
@@ -71,9 +63,8 @@ class Confirmation(QueryListener):
         mine = self.topology.myself.node_id
         named: dict[str, int] = {mine: int(self.topology.is_voter(self.topology.myself))}
         for voter in voters:
-            answer = self.answers.get(voter.node_id)
-            if answer is not None and answer.epoch >= self.boot_epoch:
-                named[answer.owner_id] = named.get(answer.owner_id, 0) + 1
+            if named_id := self.answers.get(voter.node_id):
+                named[named_id] = named.get(named_id, 0) + 1
         for owner_id, count in named.items():
             if count >= self.topology.quorum():
                 return owner_id
@@ -102,7 +93,7 @@ class Confirmation(QueryListener):
                 owners[owner.node_id] = owner.config_epoch
         if len(owners) == 1:  # if the slots are split, the operator decides
             ((owner_id, epoch),) = owners.items()
-            self.answers[query.node_id] = Answer(owner_id, epoch)
+            self.answers[query.node_id] = owner_id if epoch >= self.boot_epoch else ""
 
     def _is_giver(self, slot: int, owner: ClusterNode) -> bool:
         """Return whether `owner` granted the slot to this node, so the peer has only missed the new claim."""
