@@ -462,7 +462,7 @@ class ManagedRole:
         if self.phase == AWAITING:
             return "a role from the operator"
         if self.yielding is not None:
-            return self.yielding.needs()
+            return "a failover to one of its replicas, or a role from the operator"
         if self.confirmation is not None:
             return "confirmation of its slots: " + self.confirmation.missing()
         if out_of_sync := self.state.replication.out_of_sync:

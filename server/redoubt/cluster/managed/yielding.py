@@ -83,7 +83,3 @@ class Yielding:
         own_shard = self.topology.myself.shard_id
         is_sibling = node.node_id in self._siblings or (own_shard != "" and node.shard_id == own_shard)
         return is_sibling or now_ms - self._began_ms >= SIBLINGS_FIRST_MS
-
-    def needs(self) -> str:
-        """Describe what this node waits for, for REDOUBT STATUS."""
-        return "a failover to one of its replicas, or a role from the operator"
