@@ -23,6 +23,7 @@ from redoubt.cluster.failover.stale_copy import is_stale, may_be_stale, required
 from redoubt.cluster.managed.bootstrap_marker import bootstrap_marker
 from redoubt.cluster.managed.switchover import SWITCHOVER_TIMEOUT_MS, Switchover, SwitchoverWaiter, outcome
 from redoubt.cluster.model.ports import replication_port
+from redoubt.cluster.model.topology import VOTERS_MIN
 from redoubt.cluster.model.witnesses import Witnesses
 from redoubt.command_table.declare import (
     ADMIN,
@@ -48,8 +49,6 @@ from redoubt.state.server import ServerState
 if TYPE_CHECKING:
     from redoubt.state.server import Session
 
-# With fewer voters, a majority needs every voter.
-VOTERS_MIN: Final = 3
 # The version has four bytes on the bus, and a server increments the version when it clears the list.
 VOTERS_VERSION_MAX: Final = 2**31 - 1
 BAD_VERSION: Final = b"ERR the voter list version must be a number from 1 to %d" % VOTERS_VERSION_MAX

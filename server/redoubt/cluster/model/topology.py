@@ -26,6 +26,8 @@ from redoubt.cluster.slots import ALL_SLOTS, SLOTS, ranges_of
 
 # Up to this size, every node can afford to watch all other nodes.
 FEW_NODES: Final = 100
+# With fewer voters, a majority needs every voter, so no election can replace a failed master.
+VOTERS_MIN: Final = 3
 
 
 class Topology:

@@ -12,6 +12,7 @@ from typing import Final
 
 from redoubt.cluster.model.nodes import NOADDR, NOFAILOVER
 from redoubt.cluster.model.roster import Group, Roster
+from redoubt.cluster.model.topology import VOTERS_MIN
 from redoubt.cluster.synchronous.member import Member
 from redoubt.cluster.synchronous.poll import Poll
 from redoubt.config.safety_timers import READ_LEASE_WAIT_MS
@@ -21,8 +22,6 @@ log = logging.getLogger("redoubt")
 
 # Replicas get this long to reconnect before the roster shrinks below synchronous-replicas.
 RECONNECT_MS: Final = 1_000
-# With fewer voters, a failed master is replaced without an election, so no voter would be asked.
-ARBITERS_MIN: Final = 3
 # The longest wait for the voters' replicas to record a roster. A frozen replica must not block the shard.
 SPREAD_MS_MAX: Final = 200
 
@@ -135,7 +134,7 @@ class Leader:
             self._sufficient_ms = self.state.now_ms
         elif any(self._is_expected(name) for name in self.roster.members() if name not in members):
             return None
-        is_arbitrated = settings.may_degrade and len(topology.voters()) >= ARBITERS_MIN
+        is_arbitrated = settings.may_degrade and len(topology.voters()) >= VOTERS_MIN
         return Group(self.roster.term, members, needed, is_arbitrated)
 
     def _is_expected(self, node_id: str) -> bool:
@@ -184,7 +183,7 @@ class Leader:
     def _is_excused(self, node_id: str, group: Group) -> bool:
         if node_id in self.progress.available and node_id in self.topology.nodes:
             return False
-        if group.is_arbitrated and len(self.topology.voters()) >= ARBITERS_MIN:
+        if group.is_arbitrated and len(self.topology.voters()) >= VOTERS_MIN:
             return True
         node = self.topology.find(node_id)
         if node is not None and node_id in self.poll.unsupported:
