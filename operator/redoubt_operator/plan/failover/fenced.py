@@ -84,9 +84,11 @@ def _not_serving(view: ClusterView, server: Server, member: Member, unknown: Unk
     return replace(member, status=unknown, nodes=unknown, config=unknown)
 
 
-def is_rest_fenced(view: ClusterView, shard: Shard) -> bool:
-    """Return whether a shard has unreachable or excluded members, none of which can accept writes."""
+def is_rest_fenced(view: ClusterView, shard: Shard, survivor: Server) -> bool:
+    """Return whether a member continues without unreachable or excluded members, all of which are fenced."""
     record = read_record(view.seen.status)
+    if survivor.node_id in record.excluded_ids:
+        return False
     rest = [
         one
         for one in shard.servers

@@ -98,7 +98,7 @@ def next_master(
 
     # Has the old master stopped writing?
     record = read_record(view.seen.status)
-    is_fenced = not death and candidate.node_id not in record.excluded_ids and is_rest_fenced(view, shard)
+    is_fenced = not death and is_rest_fenced(view, shard, candidate)
     # Without the tie-breaker's verdict, only the lack of an election shows that unreachable voters are down.
     is_hopeful = is_fenced or waited_s * 1000 < NODE_TIMEOUT_MS
     missing = votes_missing(view, evidence.able_voters(view, counts_unreachable=is_hopeful))

@@ -12,7 +12,6 @@ The server side is REDOUBT VOTERS (docs/development/protocol-extensions.md).
 """
 
 from redoubt_operator.model.actions import NameVoters
-from redoubt_operator.model.tie_breaker import read_record
 from redoubt_operator.plan.core.draft import Draft, target
 from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Shard
 from redoubt_operator.plan.failover.evidence import able_voters
@@ -74,7 +73,7 @@ def _why_outdated(
         return f"{len(gone)} of {len(listed)} voters no longer exist."
     if any(one.status is not None and one.status.voters_version < 0 for one in present.values()):
         return "A member runs an older server version that cannot vote."
-    if _has_fenced_rest(view, shard, master) and votes_missing(
+    if is_rest_fenced(view, shard, master) and votes_missing(
         view, able_voters(view, counts_unreachable=True)
     ):
         return f"Pod {master.pod.name} continues without a majority, because the other voters are fenced."
@@ -84,11 +83,6 @@ def _why_outdated(
     if is_whole and {one.node_id for one in shard.servers} != set(listed):
         return "The members no longer match the voter list."
     return ""
-
-
-def _has_fenced_rest(view: ClusterView, shard: Shard, master: Server) -> bool:
-    """Return whether the master continues, and every member that it may have lost is fenced."""
-    return master.node_id not in read_record(view.seen.status).excluded_ids and is_rest_fenced(view, shard)
 
 
 def _has_its_id(server: Server) -> bool:
@@ -117,7 +111,7 @@ def _clear_voters(
 ) -> None:
     """Clear the list on every member, the master last. Wait while an unreachable member can write."""
     others = [one for one in shard.servers if one is not master]
-    if shard.unreachable and not _has_fenced_rest(view, shard, master):
+    if shard.unreachable and not is_rest_fenced(view, shard, master):
         return
     for server in (*others, master):
         if server.status is not None and server.status.voters_version >= 0:
