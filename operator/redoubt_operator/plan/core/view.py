@@ -30,6 +30,7 @@ from redoubt_operator.model.observation import (
 from redoubt_operator.model.sample import Sample
 from redoubt_operator.model.slot_migrations import MigrationJournal
 from redoubt_operator.model.slots import SlotRange
+from redoubt_operator.model.tie_breaker import Record
 from redoubt_operator.resource.spec import ClusterSpec
 
 # How long a drain waits for a replica's search indexes. Managed node pools force a drain after 15 minutes.
@@ -412,6 +413,7 @@ class ClusterView:
     current_epoch: int
     shards_recorded: int | None  # status.currentShards: shards that have slots or members.
     journal: MigrationJournal  # The slot migrations in the previous status.
+    tie_breaker: Record  # The record in the previous status, not the one that this plan will write.
     was_planning: bool  # This reconcile fetched slot statistics.
     is_window_closed: bool = False  # Planned work waits for the maintenance window.
     next_window_at: str = ""  # Set while a valid maintenance window is closed.

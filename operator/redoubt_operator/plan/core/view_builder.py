@@ -21,6 +21,7 @@ from redoubt_operator.model.observation import (
 from redoubt_operator.model.password_record import RecordSecret
 from redoubt_operator.model.slot_migrations import is_planning, read_journal
 from redoubt_operator.model.slots import SlotRange, parse_slots
+from redoubt_operator.model.tie_breaker import read_record
 from redoubt_operator.plan.core.orphaned_slots import OrphanedSlots, orphaned_slots
 from redoubt_operator.plan.core.slot_ownership import (
     Owner,
@@ -102,6 +103,7 @@ def build_view(
         current_epoch=max((status.current_epoch for status in statuses), default=0),
         shards_recorded=recorded,
         journal=read_journal(seen.status),
+        tie_breaker=read_record(seen.status),
         was_planning=is_planning(seen.status),
     )
 

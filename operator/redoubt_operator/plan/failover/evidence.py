@@ -4,7 +4,7 @@ next_master.py decides with these facts. fenced.py has the proof that an unreach
 """
 
 from redoubt_operator.model.observation import CONNECTION_REFUSED, Phase, Role, Unknown
-from redoubt_operator.model.tie_breaker import State, read_record
+from redoubt_operator.model.tie_breaker import State
 from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Shard
 from redoubt_operator.plan.failover.quorum import VOTERS_MIN, voter_list
 
@@ -37,7 +37,7 @@ def _has_exited(view: ClusterView, server: Server) -> bool:
 
     A dead mesh proxy refuses connections too. Only a lease then stops the master when the proxy returns.
     """
-    entry = read_record(view.seen.status).find(server.node_id)
+    entry = view.tie_breaker.find(server.node_id)
     if entry is None or entry.state in (State.JOINING, State.EXCLUDED):
         return False
     is_refusing = isinstance(server.answer, Unknown) and server.answer.reason == CONNECTION_REFUSED
@@ -77,7 +77,7 @@ def able_voters(view: ClusterView, *, counts_unreachable: bool) -> set[str]:
             return counts_unreachable and is_unreachable and not _has_exited(view, server)
         return status.is_serving or status.slots_at_boot > 0 or status.voter_ids == listed != ()
 
-    return {one.node_id for one in view.servers if can_vote(one)} - read_record(view.seen.status).excluded_ids
+    return {one.node_id for one in view.servers if can_vote(one)} - view.tie_breaker.excluded_ids
 
 
 def failover_candidate(view: ClusterView, shard: Shard) -> Server | None:
@@ -103,7 +103,7 @@ def _best_replica(view: ClusterView, shard: Shard) -> Server | None:
     for one in shard.servers:
         if one.is_synced_replica and one.node_id in shard.owner_ids[:1]:
             return one
-    excluded_ids = read_record(view.seen.status).excluded_ids
+    excluded_ids = view.tie_breaker.excluded_ids
     candidates = [one for one in shard.replicas if one.node_id not in excluded_ids] or shard.replicas
     node_ids = {one.node_id for one in candidates}
 

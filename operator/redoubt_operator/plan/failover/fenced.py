@@ -8,17 +8,18 @@ from dataclasses import replace
 from typing import Final
 
 from redoubt_operator.model.observation import Member, Observation, Phase, Unknown
-from redoubt_operator.model.tie_breaker import Entry, Record, State, read_record
+from redoubt_operator.model.tie_breaker import Entry, State
 from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Shard
 
 DEPOSED: Final = "the tie-breaker has excluded this master"
 REPLACED: Final = "this master has not heard of its successor"
 
 
-def fence_state(view: ClusterView, record: Record, entry: Entry) -> State:
+def fence_state(view: ClusterView, entry: Entry) -> State:
     """Return a member's state according to the current reports of its witnesses."""
     if entry.state is not State.FENCING:
         return entry.state
+    record = view.tie_breaker
     wanted = record.witnesses(entry)
     reports = {
         one.node_id: one.status
@@ -30,16 +31,15 @@ def fence_state(view: ClusterView, record: Record, entry: Entry) -> State:
     return State.FENCED if any(entry.node_id in one.attested for one in reports.values()) else State.EXCLUDED
 
 
-def is_deposed(record: Record, server: Server) -> bool:
+def is_deposed(view: ClusterView, server: Server) -> bool:
     """Return whether a server still claims the slots that it had when the operator excluded it."""
-    entry, status = record.find(server.node_id), server.status
+    entry, status = view.tie_breaker.find(server.node_id), server.status
     return bool(entry and status and status.is_serving and status.config_epoch <= entry.master_epoch)
 
 
 def without_deposed_masters(view: ClusterView, now_s: float) -> Observation:
     """Return the observation in which no excluded master serves, although the operator may reach it."""
-    record = read_record(view.seen.status)
-    return _without(view, [one for one in view.servers if is_deposed(record, one)], Unknown(DEPOSED, now_s))
+    return _without(view, [one for one in view.servers if is_deposed(view, one)], Unknown(DEPOSED, now_s))
 
 
 def without_replaced_masters(view: ClusterView, now_s: float) -> Observation:
@@ -86,19 +86,15 @@ def _not_serving(view: ClusterView, server: Server, member: Member, unknown: Unk
 
 def is_rest_fenced(view: ClusterView, shard: Shard, survivor: Server) -> bool:
     """Return whether a member continues without unreachable or excluded members, all of which are fenced."""
-    record = read_record(view.seen.status)
-    if survivor.node_id in record.excluded_ids:
-        return False
+    excluded_ids = view.tie_breaker.excluded_ids
     rest = [
-        one
-        for one in shard.servers
-        if one.state is ServerState.UNREACHABLE or one.node_id in record.excluded_ids
+        one for one in shard.servers if one.state is ServerState.UNREACHABLE or one.node_id in excluded_ids
     ]
-    return bool(rest) and all(_is_fenced(view, record, one) for one in rest)
+    return survivor.node_id not in excluded_ids and bool(rest) and all(_is_fenced(view, one) for one in rest)
 
 
-def _is_fenced(view: ClusterView, record: Record, server: Server) -> bool:
-    entry = record.find(server.node_id)
+def _is_fenced(view: ClusterView, server: Server) -> bool:
+    entry = view.tie_breaker.find(server.node_id)
     if entry is None or entry.is_returning or entry.pod_uid != server.pod.uid:
         return False
-    return fence_state(view, record, entry) is State.FENCED
+    return fence_state(view, entry) is State.FENCED

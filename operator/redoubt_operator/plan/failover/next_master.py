@@ -13,7 +13,6 @@ from typing import Final
 from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.conditions import SlotsCovered
 from redoubt_operator.model.observation import MemberStatus, Phase
-from redoubt_operator.model.tie_breaker import read_record
 from redoubt_operator.model.timers import NODE_TIMEOUT_MS, RETURN_S
 from redoubt_operator.plan.core.conditions import CACHE_POLICIES, age_s, unavailable_s
 from redoubt_operator.plan.core.deletion_hints import deletion_hint, describe_copies
@@ -97,14 +96,13 @@ def next_master(
         return newer
 
     # Has the old master stopped writing?
-    record = read_record(view.seen.status)
     is_fenced = not death and is_rest_fenced(view, shard, candidate)
     # Without the tie-breaker's verdict, only the lack of an election shows that unreachable voters are down.
     is_hopeful = is_fenced or waited_s * 1000 < NODE_TIMEOUT_MS
     missing = votes_missing(view, evidence.able_voters(view, counts_unreachable=is_hopeful))
     if not death and not is_fenced:
         return _master_silent(view, shard, missing)
-    if is_fenced and candidate.status.witnesses_version != record.version:
+    if is_fenced and candidate.status.witnesses_version != view.tie_breaker.version:
         return Wait(f"Pod {candidate.pod.name} has not received the exclusion yet.", is_brief=True)
 
     # Can the voters elect?
@@ -117,13 +115,13 @@ def next_master(
         # Voters silently refuse a replica outside the roster. An assignment gets a proof or a reason.
         return Assign(candidate, because)
     if not missing:
-        return Elect(candidate, because, record.version if is_fenced else 0)
+        return Elect(candidate, because, view.tie_breaker.version if is_fenced else 0)
     if not is_fenced:
         if hidden := _hidden_majority(view):
             return _majority_may_be_hidden(shard, hidden)
         return Assign(candidate, f"{because} The masters have no quorum for an election.")
     if assigned < missing:
-        return Assign(candidate, because, record.version)
+        return Assign(candidate, because, view.tie_breaker.version)
     return Wait("Other promotions restore the majority, which then holds an election.", is_brief=True)
 
 

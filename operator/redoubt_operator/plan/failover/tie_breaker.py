@@ -13,7 +13,7 @@ from typing import Final
 from redoubt_operator.model.actions import NameWitnesses, RecordEvent
 from redoubt_operator.model.names import pod_name
 from redoubt_operator.model.observation import Phase
-from redoubt_operator.model.tie_breaker import Entry, Record, State, format_record, read_record
+from redoubt_operator.model.tie_breaker import Entry, Record, State, format_record
 from redoubt_operator.model.timers import ELECTED_MS
 from redoubt_operator.plan.core.draft import SOON_S, UNHURRIED_S, WAITING_S, Draft, target
 from redoubt_operator.plan.core.messages import named
@@ -30,7 +30,7 @@ WATCHING_S: Final = 0.2  # While a fault is new, the decision depends on its age
 
 def reconcile_tie_breaker(spec: ClusterSpec, view: ClusterView, draft: Draft) -> None:
     """Send the stored record to the members, and decide on the next record."""
-    stored = read_record(view.seen.status)
+    stored = view.tie_breaker
     newest = max((one.status.witnesses_version for one in view.servers if one.status), default=0)
     if newest > stored.version:
         record = _restarted(view, newest) or stored
@@ -47,7 +47,7 @@ def tie_breaker_note(spec: ClusterSpec, view: ClusterView) -> str:
     """Return a limitation of the tie-breaker that users would not expect in this layout, or ""."""
     if spec.failover.tie_breaker and spec.replicas_per_shard and not _is_wanted(spec):
         return f"The tie-breaker is off, because the cluster has more than {MEMBERS_MAX} members."
-    entries = read_record(view.seen.status).entries
+    entries = view.tie_breaker.entries
     domains = sorted({one.domain for one in entries})
     is_whole = len(entries) >= spec.shards * spec.members_per_shard  # A restarting member is not listed.
     if not is_whole or len(domains) != 2 or len(voters(view)) < VOTERS_MIN:
@@ -151,7 +151,7 @@ def _instructions(record: Record) -> list[tuple[str, str, bool, bool]]:
 
 def _observed_state(view: ClusterView, record: Record, entry: Entry, server: Server | None) -> State:
     if entry.is_excluded:
-        return fence_state(view, record, entry)
+        return fence_state(view, entry)
     if server is None or server.status is None or server.status.witnesses_version != record.version:
         return entry.state
     wanted = record.witnesses(entry)
@@ -241,7 +241,7 @@ def _is_back(view: ClusterView, record: Record, server: Server) -> bool:
     shard = view.shards[server.shard]
     if server.status is None or (server.is_serving_master and server.node_id not in shard.owner_ids[:1]):
         return False
-    if is_deposed(record, server):
+    if is_deposed(view, server):
         # A member that is down may have been promoted meanwhile.
         others = (one for one in shard.servers if one.node_id and one.node_id not in record.excluded_ids)
         if shard.unmounted or any(one.status is None and one.state is not ServerState.LOST for one in others):
