@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
@@ -53,6 +54,24 @@ def test_another_source_needs_replace_and_another_address_does_not() -> None:
         assert "resuming" in follow_briefly(f"localhost:{source.port}", target)
         follow_briefly(address(other), target, "--replace")
         assert everything([target]) == everything([other])
+
+
+def test_only_the_same_migration_finds_its_cutover() -> None:
+    same = ("--migration-id", "first")
+    with standby(*same) as (source, target):
+        with following(address(source), target, *same) as follow:
+            follow.wait_until_following()
+            result = follow.cut_over()["cutover"]
+        ask(target, "SET", "k1", "newer")
+        ask(target, "PERSIST", "redoubt:follow")  # As after a kill between the result and its TTL.
+        refusal(source, target)
+        refusal(source, target, "--migration-id", "second")
+
+        with following(address(source), target, *same) as follow:
+            status = json.loads(follow.end()[0])
+
+        assert (follow.process.returncode, status["step"], status["cutover"]) == (0, "Done", result)
+        assert ask(target, "GET", "k1") == b"newer" and ask(target, "TTL", "redoubt:follow") > 0
 
 
 def test_progress_keys_of_an_older_release_work_with_their_source() -> None:

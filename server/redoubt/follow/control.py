@@ -62,6 +62,11 @@ class ControlKey:
         found: dict[str, Any] = json.loads(text) if text else {}
         return found
 
+    def result_of(self, migration_id: str) -> dict[str, Any]:
+        """Return the result of this migration's cutover, or an empty dict. Raises TransferError."""
+        found = self.read() if migration_id else {}
+        return found if (found.get("step"), found.get("migrationId")) == ("Done", migration_id) else {}
+
     def request(self, request: dict[str, Any]) -> None:
         """Request a cutover. Raises TransferError."""
         self._execute("HSET", CONTROL, REQUEST, json.dumps({**request, "at": self._time_s()}))

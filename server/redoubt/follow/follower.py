@@ -78,6 +78,8 @@ class Settings:
     """The databases to follow. None stands for all."""
     replaces: bool = False
     directory: str | None = None
+    migration_id: str = ""
+    """Identifies the processes that run the same migration, one after another."""
 
 
 class Timers:
@@ -196,6 +198,10 @@ class Follower:
         target.databases = self.settings.databases
         control_key = control_key_of(target)
         try:
+            if result := control_key.result_of(self.settings.migration_id):
+                self.log_line("an earlier process has already completed the cutover of this migration")
+                control_key.expire()  # That process may have been killed before this step.
+                return result
             self.board.may_write = target.has_progress()
             if self._was_released is None:
                 self._foreign_keys = "" if self.settings.replaces else ownership.foreign_keys(target)
@@ -563,6 +569,7 @@ class Follower:
     def _details(self) -> dict[str, Any]:
         counts = self.progress.counts()
         return {
+            "migrationId": self.settings.migration_id,
             "way": self._method,
             "keys": counts["keys"],
             "bytes": counts["bytes"],

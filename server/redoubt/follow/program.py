@@ -74,7 +74,8 @@ def _start(args: argparse.Namespace, environment: Mapping[str, str]) -> Outcome:
     source.transfer_connect_timeout_s = target.transfer_connect_timeout_s = CONNECT_S_MAX
     sources = SourceTopology(source, args.source.split(","), args.master_name)
     databases = frozenset(args.databases) if args.databases else None
-    settings = Settings(sources, args.target.split(","), target, databases, args.replace, args.spool or None)
+    addresses, spool = args.target.split(","), args.spool or None
+    settings = Settings(sources, addresses, target, databases, args.replace, spool, args.migration_id)
     follower = Follower(settings, lambda line: print(line, file=sys.stderr, flush=True))
     _on_signals(follower.stopped)
     serve_progress(follower.board.read, args)
@@ -266,6 +267,8 @@ def _parser() -> argparse.ArgumentParser:
         metavar="DIRECTORY",
         help="directory that buffers the snapshot and the replication stream (default: $TMPDIR or /tmp)",
     )
+    about = "identifier of this migration. If the target holds its cutover result, print that and exit with 0"
+    add("--migration-id", default="", metavar="ID", help=about)
     add_monitoring(start)
     add_login(start, "from-", "source", "$REDOUBT_SOURCE_AUTH")
     add = _verb(verbs, "status", "show the progress and the replication lag").add_argument

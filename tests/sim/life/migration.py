@@ -4,7 +4,7 @@ The clients write to the source until the cutover. The faults hit the source, th
 
 - A cutover succeeds, or the cluster becomes Ready, only if the target has exactly the data of the source.
 - From then on, the source acknowledges no write.
-- After the repair, a cutover succeeds. The cluster then needs a person only if no operator saw the migration.
+- After the repair, a cutover succeeds. The cluster then needs a person only if the target has lost data.
 
 The source loses no write in its own faults. The operator does not read the progress of the migration Pod.
 """
@@ -24,7 +24,7 @@ from redoubt_operator.plan.core.conditions import ANNOTATION_ACKNOWLEDGE_LOSS
 from testbed.simulator.programs import Program
 from testbed.simulator.world import CLIENT_PORT
 from tests.sim.job_pods import local_arguments, note_exit
-from tests.sim.life.audit import NOTICE_MS, Audit
+from tests.sim.life.audit import Audit
 from tests.sim.life.clients import PAUSE_MS, Clients
 from tests.sim.life.logs import log
 from tests.sim.life.model import Journal
@@ -53,7 +53,6 @@ class Migration:
         self.source = Shards(layout.seed, layout.source, 1, self.world, **config)
         self.source.invariants.prefix = "10.0."
         self._done_ms = 0
-        self._observed_ms = 0  # For how long an operator has seen the migration run.
         self._pod: dict[str, Any] | None = None
         self._follower: Program | None = None
         self._cutover: Program | None = None
@@ -116,15 +115,13 @@ class Migration:
                 self._check_cutover("the cutover has succeeded")
         if self.cluster.holds("Ready"):
             self._check_cutover("the cluster is Ready")
-        if self._follower is not None and self.audit.disturbances.is_operator_working():
-            self._observed_ms += POLL_MS
         self._follow_hint()
 
     def _follow_hint(self) -> None:
-        """Keep the data if the result has ended with its Pod, and the status has no record of it."""
+        """Keep the data if the result has ended with its Pod, and the target has lost its copy too."""
         cluster = self.cluster
-        may_lack_record = self._observed_ms < NOTICE_MS // 2 or cluster.holds("DataLost")
-        if self.is_done and may_lack_record and any(KEEP_HINT in one["hint"] for one in cluster.blockers()):
+        has_lost = self.is_done and cluster.holds("DataLost")
+        if has_lost and any(KEEP_HINT in one["hint"] for one in cluster.blockers()):
             cluster.annotate(ANNOTATION_ACKNOWLEDGE_LOSS, rfc3339(self.world.now_ms / 1000))
 
     def _check_cutover(self, claim: str) -> None:

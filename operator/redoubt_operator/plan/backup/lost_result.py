@@ -1,8 +1,10 @@
 """Decide from the data whether a bootstrap has finished, if its Pod is gone with the result.
 
 A migration keeps a marker key from its first write, and lets the key expire as the last step of the cutover.
-The status records that the marker existed, so its absence proves the cutover. A restore also removes its
-marker when it fails, so only a person can decide to keep that data.
+The status records that the marker existed, so its absence proves the cutover. Without that record, the next
+Pod reads the result from the expiring key, and exits with 0 (`--migration-id`).
+
+A restore also removes its marker when it fails, so only a person can decide to keep that data.
 """
 
 from dataclasses import replace

@@ -208,7 +208,7 @@ def migration_pod(
     assert cluster.bootstrap is not None and cluster.bootstrap.replica_of is not None
     source = cluster.bootstrap.replica_of
     builder = PodBuilder("start", "redoubt-follow")
-    builder.arguments += ["--from", ",".join(source.addresses)]
+    builder.arguments += ["--from", ",".join(source.addresses), "--migration-id", uid]
     # A rolling update changes every Pod IP. The headless Service then leads to the new members.
     hosts = [*targets, f"{names.headless_service_name(name)}.{namespace}.svc"]
     builder.arguments += ["--to", ",".join(f"{host}:{names.PORT_CLIENT}" for host in hosts)]
