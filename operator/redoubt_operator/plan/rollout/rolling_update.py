@@ -195,7 +195,12 @@ def _is_replaceable(spec: ClusterSpec, view: ClusterView, member: Server, draft:
     """
     shard, admission = view.shards[member.shard], view.seen.admission
     is_spare = len(shard.staying) > spec.members_per_shard
-    if memory_limit_bytes(spec) is not None or isinstance(admission, Unknown) or is_spare:
+    if memory_limit_bytes(spec) is not None or is_spare:
+        return True
+    # Keep the answer while it is needed. A plan that waits for a new one would not repeat a refused request,
+    # and the next plan would take the refusal for ended.
+    draft.dry_run = replacement_of(spec, view, member)
+    if isinstance(admission, Unknown):
         return True
     if admission is None or admission.revision != view.revision:
         draft.requeue(SOON_S)
@@ -206,7 +211,6 @@ def _is_replaceable(spec: ClusterSpec, view: ClusterView, member: Server, draft:
         draft.requeue(WAITING_S)
     else:
         return True
-    draft.dry_run = replacement_of(spec, view, member)
     return False
 
 
