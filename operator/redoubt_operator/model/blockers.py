@@ -241,7 +241,7 @@ class BlockerReason(DeclaredBlocker):
         "Correct or revert the spec.",
     )
     MEMBER_TOO_SMALL = (
-        BlockerType("MemberTooSmall", Priority.OPERATION, Stalls.NO),
+        BlockerType("MemberTooSmall", Priority.OPERATION, Stalls.YES),
         "A member has [too little memory](../how-to/maintenance.md#roll-back-a-failed-update) for the data "
         "of its shard. Even as a replica, the member limits the data that the shard accepts.",
         "Set the limit in the hint, or correct the LimitRange.",

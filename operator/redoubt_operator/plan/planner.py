@@ -96,6 +96,7 @@ from redoubt_operator.plan.rollout.passing_refusals import without_earlier_refus
 from redoubt_operator.plan.rollout.rolling_update import may_add_member, replace_outdated_pods
 from redoubt_operator.plan.rollout.small_members import (
     leave_small_masters,
+    memory_flaws,
     report_small_members,
     with_irreplaceable_members,
     with_small_members,
@@ -243,7 +244,7 @@ def _run_rules(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: float)
     annotate_volumes(spec, view, draft)
 
     # Planned changes.
-    handle_switchover_request(view, draft, now_s)
+    handle_switchover_request(view, memory_flaws(spec, view), draft, now_s)
     move_masters_off_cordoned_nodes(view, draft)
     for shard in view.shards:
         if not (draft.is_busy(shard.index) or shard.is_empty or has_unproven_master(spec, view, shard)):

@@ -36,6 +36,7 @@ class Blocker:
     is_transient: bool = False
     since_s: float | None = None  # The start of the grace period. None: when the cluster became unready.
     needs_action: bool = False  # Only for a reason that sometimes stalls.
+    suspects: tuple[str, ...] = ()  # If not empty, only spec fields with one of these keys can be the cause.
 
     @property
     def is_stalling(self) -> bool:

@@ -30,19 +30,22 @@ REFUSED: Final = "Refused"
 FAILED: Final = "Failed"
 
 Row = Mapping[str, Any]
+Flaws = Mapping[str, str]  # Why a member could not serve as the master, by the name of its Pod.
 
 
-def handle_switchover_request(view: ClusterView, draft: Draft, now_s: float) -> None:
+def handle_switchover_request(view: ClusterView, flaws: Flaws, draft: Draft, now_s: float) -> None:
     """Take the next step of the requested switchover, unless the switchover has finished."""
     request = pending_request(view.seen, ANNOTATION_SWITCHOVER)[:REQUEST_LENGTH_MAX]
     last: Row = view.seen.status.get("lastSwitchover") or {}
     if last.get("result") == ACCEPTED:
         draft.switchover = _continue(view, last, draft, now_s)
     elif request and last.get("request") != request:
-        draft.switchover = _accept_or_refuse(view, request, draft, now_s)
+        draft.switchover = _accept_or_refuse(view, flaws, request, draft, now_s)
 
 
-def _accept_or_refuse(view: ClusterView, request: str, draft: Draft, now_s: float) -> Row | None:
+def _accept_or_refuse(
+    view: ClusterView, flaws: Flaws, request: str, draft: Draft, now_s: float
+) -> Row | None:
     """Accept or refuse a new request. Return None while the shard is busy."""
     where, _, wanted = request.split()[0].partition("/")
     index = int(where) if where.isdecimal() else len(view.shards)
@@ -58,10 +61,13 @@ def _accept_or_refuse(view: ClusterView, request: str, draft: Draft, now_s: floa
         return row | {"result": REFUSED, "message": refusal}
     assert shard.master is not None
     row["from"] = shard.master.pod.name
-    candidate = best_candidate(view, _candidates(view, shard, wanted))
+    able = _candidates(view, shard, wanted)
+    candidate = best_candidate(view, [one for one in able if one.pod.name not in flaws] or able)
     if candidate is None:
         row["to"] = wanted
         return row | {"result": DONE, "message": f"Pod {wanted} is already the master of shard {index}."}
+    if flaw := flaws.get(candidate.pod.name):
+        return row | {"result": REFUSED, "message": flaw}
     draft.busy.add(index)
     draft.requeue(SOON_S)
     row["to"] = candidate.pod.name

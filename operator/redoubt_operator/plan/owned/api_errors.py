@@ -32,7 +32,15 @@ HINTS: Final = (
     ("cannot set an ownerRef", "Grant the operator's ServiceAccount `delete` (see manifests/rbac.yaml)."),
     ('" cannot ', "Grant this permission to the operator's ServiceAccount (see manifests/rbac.yaml)."),
 )
+# The keys of the only spec fields that can exceed a ResourceQuota or a LimitRange, by the same phrases.
+SUSPECTS: Final = (
+    ("requests.storage=", ("storage", "replicasPerShard")),
+    ("exceeded quota", ("resources", "replicasPerShard")),
+    ("per Container is", ("resources",)),
+    ("per PersistentVolumeClaim is", ("storage",)),
+)
 DEFAULT_HINT: Final = "Correct the reported field in the spec."
+REVERT: Final = "Correct or revert the spec."  # The default during an update.
 JOB_HINT: Final = "Adjust spec.jobPodTemplate, or the quota or policy that rejects the Pod."
 
 
@@ -45,7 +53,7 @@ def report_api_errors(view: ClusterView, draft: Draft) -> None:
         if one.shard in reported or one.subject in _optional_secrets(cluster):
             continue
         reported.add(one.shard)
-        hint = next((hint for words, hint in HINTS if words in one.text), DEFAULT_HINT)
+        hint = hint_for(one.text, DEFAULT_HINT)
         if one.subject in job_pods and "spec." in hint:
             hint = JOB_HINT
         draft.block(
@@ -54,8 +62,19 @@ def report_api_errors(view: ClusterView, draft: Draft) -> None:
                 f"The Kubernetes API rejected {one.subject}: {one.text}",
                 f"{hint} The operator retries automatically.",
                 one.shard,
+                suspects=suspects_for(one.text),
             )
         )
+
+
+def hint_for(error: str, default: str) -> str:
+    """Return the remedy for an error of the API server."""
+    return next((hint for words, hint in HINTS if words in error), default)
+
+
+def suspects_for(error: str) -> tuple[str, ...]:
+    """Return `Blocker.suspects` for an error of the API server."""
+    return next((keys for words, keys in SUSPECTS if words in error), ())
 
 
 def optional_secret_notes(view: ClusterView) -> list[str]:

@@ -22,6 +22,7 @@ from redoubt_operator.plan.core.messages import sentences
 from redoubt_operator.plan.core.view import ClusterView, Fallback, Server, ServerState
 from redoubt_operator.plan.manifests.pods import image_of, revision, revision_with_image
 from redoubt_operator.plan.members.pod_repair import crash_reason, stuck_reason
+from redoubt_operator.plan.owned.api_errors import REVERT, hint_for, suspects_for
 from redoubt_operator.resource.spec import ClusterSpec
 from redoubt_operator.resource.spec_in_effect import STATUS_FIELD, stored_spec
 
@@ -85,10 +86,9 @@ def pause_update(view: ClusterView, draft: Draft) -> None:
             f"Deleted Pod {server.pod.name}, which does not run, to restart it with the last working spec."
         )
         draft.do(pod_deletion(server, because, grace_period_s=0), WAITING_S)
-    hint = (
-        f"Correct or revert the spec. The operator tries the update again at {view.update_pause['retryAt']}."
-    )
-    draft.block(Blocker(BlockerReason.ROLL_HALTED, view.update_pause["message"], hint))
+    cause, retry_at = view.update_pause["message"], view.update_pause["retryAt"]
+    hint = f"{hint_for(cause, REVERT)} The operator tries the update again at {retry_at}."
+    draft.block(Blocker(BlockerReason.ROLL_HALTED, cause, hint, suspects=suspects_for(cause)))
     draft.requeue(WAITING_S)
 
 

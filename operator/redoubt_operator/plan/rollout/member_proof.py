@@ -34,7 +34,6 @@ from redoubt_operator.resource.spec import ClusterSpec
 # free space, one save is enough. Less can suffice, because snapshots are compressed.
 COPIES_ON_VOLUME: Final = 3
 TRIAL_SAVES: Final = 2  # The second save needs room beside the first snapshot, like every later save.
-CORRECT_LIMIT_RANGE: Final = "Alternatively, correct the LimitRange or the webhook that sets the limit."
 
 
 class Flaw(NamedTuple):
@@ -42,6 +41,7 @@ class Flaw(NamedTuple):
 
     phrase: str
     hint: str
+    suspects: tuple[str, ...] = ()  # See `Blocker.suspects`.
 
 
 def replacements(view: ClusterView, shard: Shard) -> list[Server]:
@@ -78,10 +78,23 @@ def memory_flaw(spec: ClusterSpec, view: ClusterView, member: Server) -> Flaw | 
     shortage = memory_shortage(spec, view.shards[member.shard], limit)
     if shortage is None or member.pod.name in view.pods_resizable:
         return None
-    if limit == memory_limit_bytes(spec):
-        return shortage
-    other = f"{CORRECT_LIMIT_RANGE} Under a full ResourceQuota, then delete Pod {member.pod.name}."
-    return Flaw(shortage.phrase, f"{shortage.hint} {other}")
+    return shortage if limit == memory_limit_bytes(spec) else _of_admitted_pod(shortage, member)
+
+
+def overflow(spec: ClusterSpec, view: ClusterView, member: Server) -> Flaw | None:
+    """Return the flaw of a member that was admitted with far less memory than its shard's data takes.
+
+    After a drain, no larger member may be left to compare with. A shard that has merely filled up has no
+    such flaw, because writes stop at the limit.
+    """
+    shard, limit = view.shards[member.shard], member.pod.memory_limit_bytes
+    if shard.master is None or limit is None or member.pod.name not in view.pods_admitted_small:
+        return None
+    room = room_bytes(spec, limit)
+    is_far_less = room < min(data_bytes(shard.master) * SHARE_MAX, room_bytes(spec, None))
+    if not is_far_less or not lacks_room(spec, shard, limit):
+        return None
+    return _of_admitted_pod(_shortage(spec, shard.master, limit), member)
 
 
 def memory_shortage(spec: ClusterSpec, shard: Shard, limit: int | None) -> Flaw | None:
@@ -91,12 +104,7 @@ def memory_shortage(spec: ClusterSpec, shard: Shard, limit: int | None) -> Flaw 
     room = room_bytes(spec, limit)
     if all(room >= room_bytes(spec, one.pod.memory_limit_bytes) for one in shard.proven_members):
         return None
-    needed_bytes = rounded_up(int(data_bytes(shard.master) / SHARE_MAX))
-    return Flaw(
-        f"has a memory limit of {limit // MIB}Mi, which leaves {max(int(room), 0) // MIB} MiB for data, but "
-        f"shard {shard.index} needs {needed_bytes // MIB} MiB.",
-        f"Set spec.resources.limits.memory to {sufficient_limit_mib(spec, needed_bytes)}Mi or more.",
-    )
+    return _shortage(spec, shard.master, limit)
 
 
 def lacks_room(spec: ClusterSpec, shard: Shard, limit: int | None) -> bool:
@@ -123,6 +131,26 @@ def run_trials(spec: ClusterSpec, view: ClusterView, shard: Shard, draft: Draft)
         if one.status is not None and not one.status.saving:
             because = f"Saving a snapshot on Pod {one.pod.name} to test its new volume."
             draft.do(SaveSnapshot(target(one), because, shard.index), WAITING_S)
+
+
+def _shortage(spec: ClusterSpec, master: Server, limit: int) -> Flaw:
+    room, needed_bytes = room_bytes(spec, limit), rounded_up(int(data_bytes(master) / SHARE_MAX))
+    enough = f"{sufficient_limit_mib(spec, needed_bytes)}Mi or more"
+    return Flaw(
+        f"has a memory limit of {limit // MIB}Mi, which leaves {max(int(room), 0) // MIB} MiB for data, but "
+        f"shard {master.shard} needs {needed_bytes // MIB} MiB.",
+        f"Set spec.resources.limits.memory to {enough}."
+        if limit == memory_limit_bytes(spec)
+        else f"A LimitRange or a webhook sets this limit. Raise that limit to {enough}, or set "
+        "spec.resources.limits.memory.",
+        ("memory",),
+    )
+
+
+def _of_admitted_pod(shortage: Flaw, member: Server) -> Flaw:
+    """A full quota refuses the dry run that would show the correction."""
+    removal = f"If a full ResourceQuota then keeps Pod {member.pod.name} from being replaced, delete the Pod."
+    return shortage._replace(hint=f"{shortage.hint} {removal}")
 
 
 def _must_save(server: Server) -> bool:

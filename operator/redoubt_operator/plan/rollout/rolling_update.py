@@ -38,7 +38,7 @@ from redoubt_operator.plan.members.member_count import (
 )
 from redoubt_operator.plan.members.pod_repair import crash_reason, is_overdue, stuck_reason
 from redoubt_operator.plan.network.external_access import lacks_external_address
-from redoubt_operator.plan.owned.api_errors import SECOND_BUDGET
+from redoubt_operator.plan.owned.api_errors import REVERT, SECOND_BUDGET, hint_for, suspects_for
 from redoubt_operator.plan.owned.disruption_budgets import (
     allows_eviction,
     eviction_blocked_for_s,
@@ -46,7 +46,6 @@ from redoubt_operator.plan.owned.disruption_budgets import (
     why_eviction_blocked,
 )
 from redoubt_operator.plan.rollout.member_proof import (
-    CORRECT_LIMIT_RANGE,
     awaiting_trial,
     flaw_of,
     memory_shortage,
@@ -77,6 +76,7 @@ class _Halt(NamedTuple):
     reason: str
     is_reported: bool = True  # False while a healthy start could look the same.
     hint: str = "Correct or revert the spec. The operator then replaces this Pod."
+    suspects: tuple[str, ...] = ()
 
 
 def replace_outdated_pods(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: float) -> None:
@@ -184,7 +184,8 @@ def may_add_member(spec: ClusterSpec, view: ClusterView, shard: Shard, draft: Dr
     is_additional = spec.members_per_shard <= len(shard.staying) < members_wanted(spec, view, shard)
     if shard.master is None or not is_additional or view.fallback_for(shard.index):
         return True
-    return not shard.has_proven_master or _is_replaceable(spec, view, shard.master, draft)
+    needs_volume = not shard.has_proven_master and bool(shard.unmounted)  # It may hold the only copy.
+    return needs_volume or _is_replaceable(spec, view, shard.master, draft)
 
 
 def _is_replaceable(spec: ClusterSpec, view: ClusterView, member: Server, draft: Draft) -> bool:
@@ -206,8 +207,9 @@ def _is_replaceable(spec: ClusterSpec, view: ClusterView, member: Server, draft:
         draft.requeue(SOON_S)
     elif flaw := memory_shortage(spec, shard, admission.memory_limit_bytes):
         evidence = f"Pod {member.pod.name} keeps running, because its replacement {flaw.phrase}"
-        hint = f"{flaw.hint} {CORRECT_LIMIT_RANGE}"
-        draft.block(Blocker(BlockerReason.ROLL_HALTED, evidence, hint, member.shard))
+        draft.block(
+            Blocker(BlockerReason.ROLL_HALTED, evidence, flaw.hint, member.shard, suspects=flaw.suspects)
+        )
         draft.requeue(WAITING_S)
     else:
         return True
@@ -265,9 +267,8 @@ def _remove(view: ClusterView, victim: Server, draft: Draft, replacement: Manife
     for refusal in view.seen.api_refusals:
         if refusal.subject == f"Pod {pod.name}" and SECOND_BUDGET not in refusal.text:
             evidence = f"Pod {pod.name} keeps running, because its replacement is rejected: {refusal.text}"
-            draft.block(
-                Blocker(BlockerReason.ROLL_HALTED, evidence, "Correct or revert the spec.", victim.shard)
-            )
+            hint, suspects = hint_for(refusal.text, REVERT), suspects_for(refusal.text)
+            draft.block(Blocker(BlockerReason.ROLL_HALTED, evidence, hint, victim.shard, suspects=suspects))
 
 
 def _never_synced_member(view: ClusterView, shard: Shard, wanted: int) -> Server | None:
@@ -313,7 +314,7 @@ def _halted_by(spec: ClusterSpec, view: ClusterView, now_s: float) -> _Halt | No
     for shard in outdated_shards(view):
         for one in replacements(view, shard):
             if flaw := flaw_of(spec, view, shard, one):
-                return _Halt(one, flaw.phrase, hint=flaw.hint)
+                return _Halt(one, flaw.phrase, hint=flaw.hint, suspects=flaw.suspects)
     return None
 
 
@@ -333,6 +334,7 @@ def _roll_halted(halt: _Halt) -> Blocker:
         f"Updated Pod {halt.server.pod.name} {halt.reason}",
         f"{halt.hint} No other Pod is updated until then.",
         halt.server.shard,
+        suspects=halt.suspects,
     )
 
 

@@ -26,7 +26,13 @@ from redoubt_operator.plan.failover.candidates import (
     switch_over,
 )
 from redoubt_operator.plan.members.pod_repair import crash_reason
-from redoubt_operator.plan.rollout.member_proof import flaw_of, lacks_room, memory_flaw, memory_shortage
+from redoubt_operator.plan.rollout.member_proof import (
+    flaw_of,
+    lacks_room,
+    memory_flaw,
+    memory_shortage,
+    overflow,
+)
 from redoubt_operator.plan.rollout.rolling_update import replacement_of
 from redoubt_operator.resource.maxmemory import memory_limit_bytes
 from redoubt_operator.resource.spec import ClusterSpec
@@ -92,13 +98,20 @@ def leave_small_masters(spec: ClusterSpec, view: ClusterView, draft: Draft) -> N
             switch_over(shard, candidate, because, draft)
 
 
+def memory_flaws(spec: ClusterSpec, view: ClusterView) -> dict[str, str]:
+    """Return why no switchover may promote a member, by the name of its Pod."""
+    flaws = {one.pod.name: memory_flaw(spec, view, one) for one in view.servers}
+    return {name: f"Pod {name} {flaw.phrase}" for name, flaw in flaws.items() if flaw}
+
+
 def report_small_members(spec: ClusterSpec, view: ClusterView, draft: Draft) -> None:
-    """Report a member that fails the proof and stays, unless a halted update already explains the cause."""
+    """Report a member that lacks memory and stays, unless a halted update already explains the cause."""
     if any(one.reason is BlockerReason.ROLL_HALTED for one in draft.blockers):
         return
     for one in view.servers:
         stays = one.is_staying and one.pod.revision == view.revision
-        if stays and one.pod.name not in view.pods_undersized and (flaw := memory_flaw(spec, view, one)):
+        flaw = memory_flaw(spec, view, one) or overflow(spec, view, one)
+        if stays and flaw and one.pod.name not in view.pods_undersized:
             evidence = f"Pod {one.pod.name} {flaw.phrase}"
             draft.block(Blocker(BlockerReason.MEMBER_TOO_SMALL, evidence, flaw.hint, one.shard))
             return

@@ -4,6 +4,7 @@ Kubernetes describes a failure in the terms of a Pod or a Service, but the user 
 RedoubtCluster. During an update, the suspects are the fields that the update changes. Otherwise they are the
 fields whose values the evidence quotes or, in a new cluster, all fields that shape the Pods.
 The archive Pod has no earlier spec to compare with, so it is treated like a new cluster.
+A LimitRange or a quota also stops an update of unrelated fields, so such a blocker narrows its suspects.
 """
 
 import json
@@ -41,7 +42,10 @@ def name_suspect_fields(draft: Draft, text: str, working: str, *, is_new: bool) 
     for at, blocker in enumerate(draft.blockers):
         if blocker.reason in POD_FAILURES and text:
             before = json.loads(working) if working else {} if is_new else None
-            if cause := _cause(_suspects(blocker.evidence, json.loads(text), before, POD_FIELDS)):
+            paths = _suspects(blocker.evidence, json.loads(text), before, POD_FIELDS)
+            if blocker.suspects:
+                paths = [one for one in paths if not set(one).isdisjoint(blocker.suspects)]
+            if cause := _cause(paths):
                 draft.blockers[at] = replace(blocker, hint=f"{cause} {blocker.hint}")
     row = (draft.archive or {}).get("archive", {})
     for reason, fields in ARCHIVE_FIELDS.items():

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from redoubt_operator.model.actions import Handover
+from redoubt_operator.model.actions import ActionTarget, Handover
 from redoubt_operator.model.file_actions import SaveSnapshot
 from redoubt_operator.model.observation import NO_ADMISSION, Admission, Unknown
 from redoubt_operator.plan.prediction import predict
@@ -121,6 +121,7 @@ def test_an_update_creates_no_pod_that_would_be_admitted_without_room(spec, reme
     world.edit(**RESTART)
     world.run(30)
     assert "memory limit of 170Mi" in world.stall() and world.uids() == before
+    assert "LimitRange" in world.stall() and "spec.podTemplate" not in world.stall()
     if remedy == "correct the LimitRange":
         world.default_limit_mib = 194
     else:
@@ -136,7 +137,7 @@ def test_a_limit_range_that_leaves_no_room_halts_the_update(spec, remedy):
     world = halted_by_limit_range(**spec)
     keys = keys_of(world)
     assert "memory limit of 170Mi" in world.stall() and "194Mi or more" in world.stall()
-    assert world.count(Handover) == 0
+    assert world.count(Handover) == 0 and "spec.podTemplate" not in world.stall()
     world.edit(**remedy)
     world.settle()
     masters = [one.pod for one in world.hosts.values() if one.server.is_serving]
@@ -191,9 +192,11 @@ def test_a_failover_to_the_small_member_does_not_resume_the_update(spec, down_fo
 def test_a_switchover_to_a_small_temporary_replica_does_not_remove_the_first_member():
     world = halted_by_limit_range(replicasPerShard=0)
     before, first, small = world.uids(), world.master(0), small_member(world)
-    world.annotate(switchover=f"0/{small.pod.name}")
+    world._act(
+        Handover(ActionTarget(first.pod.name, first.pod.uid, first.pod.ip), small.server.node_id, "", 0)
+    )
     world.run(30)
-    assert (world.uids(), world.master(0), world.count(Handover)) == (before, first, 2)
+    assert (world.uids(), world.master(0), world.count(Handover)) == (before, first, 1)
 
 
 @pytest.mark.parametrize("change", [{}, RESTART])
@@ -227,13 +230,53 @@ def test_a_revert_reports_a_small_replica_until_the_limit_range_is_corrected():
     world = halted_by_limit_range(update={"surge": False})
     first = world.master(0)
     world.edit(podTemplate={})
-    world.converge()
-    assert (reasons(world), world.condition("Stalled")) == (["MemberTooSmall"], "False")
+    world.run(30)
+    assert (reasons(world), world.condition("Stalled")) == (["MemberTooSmall"], "True")
     world.default_limit_mib = 256
     world.run(2)
     world.converge()
     assert (reasons(world), world.master(0)) == ([], first)
     assert {one.pod.memory_limit_bytes for one in world.hosts.values()} == {None, 256 * MIB}
+
+
+def with_deleted_pods(count, new_mib, **spec):
+    """Delete the replica, and then the master, after a LimitRange was lowered."""
+    world = filled(100, 256, **UNLIMITED, **spec)
+    world.default_limit_mib = new_mib
+    for host in sorted(world.hosts.values(), key=lambda one: one is world.master(0))[:count]:
+        world.delete(host.pod.name)
+        world.run(15)
+    return world
+
+
+@pytest.mark.parametrize(("count", "new_mib"), [(1, 170), (2, 128)])
+def test_deleted_pods_that_return_too_small_stall_until_the_limit_range_is_corrected(count, new_mib):
+    world = with_deleted_pods(count, new_mib)
+    assert (reasons(world), world.condition("Stalled")) == (["MemberTooSmall"], "True")
+    assert "A LimitRange or a webhook sets this limit. Raise that limit to 194Mi" in world.stall()
+    world.default_limit_mib = 194
+    world.run(2)
+    world.converge()
+    assert (min(world.limits_mib()), world.condition("Stalled"), keys_of(world)) == (194, "False", 100)
+
+
+@pytest.mark.parametrize(
+    ("new_mib", "spec"), [(170, {}), (128, {"memory": {"evictionPolicy": "allkeys-lru"}})]
+)
+def test_a_shard_that_is_only_full_or_can_evict_does_not_stall(new_mib, spec):
+    assert with_deleted_pods(2, new_mib, **spec).condition("Stalled") == "False"
+
+
+@pytest.mark.parametrize(
+    ("replicas", "is_named", "result"), [(1, False, "Refused"), (2, True, "Refused"), (2, False, "Done")]
+)
+def test_no_requested_switchover_promotes_a_small_replica(replicas, is_named, result):
+    world = with_deleted_pods(1, 170, replicasPerShard=replicas)
+    world.annotate(switchover=f"0/{small_member(world).pod.name}" if is_named else "0")
+    world.run(10)
+    row = world.status["lastSwitchover"]
+    assert (row["result"], world.count(Handover)) == (result, int(result == "Done"))
+    assert ("memory limit of 170Mi" in row["message"]) == (result == "Refused")
 
 
 def test_a_member_that_runs_out_of_memory_is_replaced_after_the_limit_range_is_corrected():

@@ -1,5 +1,6 @@
 """The planner withholds a change that cannot work, and a revert leaves nothing behind."""
 
+import json
 from dataclasses import replace
 
 import pytest
@@ -253,7 +254,16 @@ def test_a_quota_that_stays_exceeded_is_reported(surge, wait_s):
     world.pods_max = 1
     world.edit(podTemplate={"labels": {"team": "shop"}})
     world.run(wait_s + 45)
-    assert "exceeded quota" in world.stall()
+    assert "exceeded quota" in world.stall() and "Raise the ResourceQuota" in world.stall()
+    assert "spec.podTemplate" not in json.dumps(world.status["blockers"])
+
+
+def test_a_quota_names_the_changed_size_among_the_fields_of_an_update():
+    world = filled(update={"surge": False})
+    world.pods_max = 1
+    world.edit(podTemplate={"labels": {"team": "shop"}}, **limit("1Gi"))
+    world.run(45)
+    assert "The cause may be in spec.resources.limits.memory. Raise the ResourceQuota" in world.stall()
 
 
 def test_tls_is_applied_when_the_members_report_the_certificate():
