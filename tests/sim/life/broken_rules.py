@@ -284,6 +284,62 @@ CHANGE_RULES: Final = (
         "if True:",
         seed=3_000_124,
     ),
+    BrokenRule(
+        "a-successor-needs-no-room",
+        PLAN + "rollout/rolling_update.py",
+        "not in starting and _is_replaceable(spec, view, victim, draft)",
+        "not in starting",
+        seed=3_000_313,
+    ),
+    BrokenRule(
+        "an-added-member-needs-no-room",
+        PLAN + "rollout/rolling_update.py",
+        "return needs_volume or _is",
+        "return True or _is",
+        seed=3_000_096,
+    ),
+    BrokenRule(
+        "an-unsynced-member-is-given-up",
+        PLAN + "rollout/rolling_update.py",
+        "elif _is_replaceable(spec, view, never_synced, draft):",
+        "else:",
+        seed=3_000_313,
+    ),
+    BrokenRule(
+        "a-crashed-member-is-given-up",
+        PLAN + "members/pod_repair.py",
+        "is_larger |= server.pod.name in view.pods_irreplaceable",
+        "pass",
+        seed=3_000_083,
+    ),
+    BrokenRule(
+        "a-small-member-is-current",
+        "operator/redoubt_operator/model/blockers.py",
+        'Small", Priority.OPERATION, Stalls.YES',
+        'Small", Priority.OPERATION, Stalls.NO',
+        seed=3_000_013,
+    ),
+    BrokenRule(
+        "a-small-shard-is-current",
+        PLAN + "rollout/small_members.py",
+        " or overflow(spec, view, one)",
+        "",
+        seed=3_000_614,
+    ),
+    BrokenRule(
+        "a-small-replica-is-promoted",
+        PLANNER + "switchover.py",
+        "if flaw := flaws.get(",
+        "if flaw := {}.get(",
+        seed=3_000_207,
+    ),
+    BrokenRule(
+        "a-policy-blames-any-field",
+        PLAN + "status/suspect_fields.py",
+        "if blocker.suspects:",
+        "if False:",
+        seed=3_000_096,
+    ),
 )
 
 # The seeds with an administrator, an audit of the copies or a migration must catch all of these.

@@ -16,12 +16,17 @@ from tests.sim.machines import CONTROL_PLANE, TAKEOVER_MS
 
 
 def kill(life: Life, step: Step, victim: Placed) -> None:
-    """SIGKILL a member, its `shard` or `all` members. With `for`, the containers stay down that long."""
+    """SIGKILL a member, its `shard` or `all` members. With `for`, the containers stay down that long.
+
+    With `state=back-off`, the kubelet reports CrashLoopBackOff meanwhile.
+    """
     pods = pods_in_scope(life, step, victim)
     disturbance = on_pods(Effect.PROCESS, pods, is_held="for" in step.arguments)
     begin(life, step, disturbance, step.number("for"))
     for placed in pods:
         life.cluster.kubernetes.kill(placed.pod.name)
+        if step.word("state") == "back-off":
+            life.cluster.kubernetes.back_off(placed)
 
 
 def force_delete(life: Life, step: Step, victim: Placed) -> None:

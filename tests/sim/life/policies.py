@@ -13,7 +13,8 @@ from typing import Any, Final
 
 from redoubt_operator.model import actions as do
 from redoubt_operator.model import names
-from redoubt_operator.model.observation import NO_ADMISSION, Admission, ApiRefusal, Unknown
+from redoubt_operator.model.container_failures import BACK_OFF
+from redoubt_operator.model.observation import NO_ADMISSION, Admission, ApiRefusal, ContainerState, Unknown
 from testbed.simulator.world import World
 from tests.redoubt_operator.created import pod_of
 from tests.sim.kubernetes import Kubernetes, Placed
@@ -46,6 +47,8 @@ class Policed(Kubernetes):
             str, dict[str, str]
         ] = {}  # By address: directives that replace those of that file.
         self.on_operator_deletion: Callable[[Placed], None] = lambda placed: None
+        self.operator_deletion_ms = 0  # When the operator last deleted a member.
+        self.on_operator_creation: Callable[[Placed], None] = lambda placed: None
 
     def act(self, action: do.Action) -> None:
         if isinstance(action, do.StorePasswords) and self.passwords is not None:
@@ -55,8 +58,14 @@ class Policed(Kubernetes):
             return
         placed = self.pods.get(action.pod) if isinstance(action, do.DeletePod) else None
         if placed is not None and placed.pod.uid == action.uid and not placed.pod.is_terminating:
+            self.operator_deletion_ms = self.world.now_ms
             self.on_operator_deletion(placed)
         super().act(action)
+
+    def back_off(self, placed: Placed) -> None:
+        """Report a container that has ended as waiting for its restart."""
+        if placed.container.state is ContainerState.TERMINATED:
+            placed.container = replace(placed.container, state=ContainerState.WAITING, reason=BACK_OFF)
 
     def dry_run(self, manifest: Mapping[str, Any], before: object) -> Admission | Unknown:
         """Return a Pod as it would be admitted. If the quota refuses the Pod, an earlier answer stays.
@@ -64,21 +73,22 @@ class Policed(Kubernetes):
         The operator cannot read this default then, as with a webhook, so that small members still occur.
         """
         pod = pod_of(self._with_defaults(manifest), 0, 0.0)
-        if not self._is_full():
+        if not self.is_full():
             return Admission(pod.revision, pod.memory_limit_bytes)
         return before if isinstance(before, Admission) and before.revision == pod.revision else NO_ADMISSION
 
     def _create_pod(self, manifest: Mapping[str, Any]) -> None:
         name, shard = manifest["metadata"]["name"], int(manifest["metadata"]["labels"][names.LABEL_SHARD])
-        if self._is_full():
+        if self.is_full():
             usage = f"requested: pods=1, used: pods={len(self.pods)}, limited: pods={self.pods_max}"
             text = f'pods "{name}" is forbidden: exceeded quota: team, {usage}'
             raise Refused(ApiRefusal(f"Pod {name}", text, shard))
         if name not in self.pods:
             self.releases[name] = int(manifest["metadata"]["labels"].get("release", 0))
-        super()._create_pod(self._with_defaults(manifest))
+            super()._create_pod(self._with_defaults(manifest))
+            self.on_operator_creation(self.pods[name])
 
-    def _is_full(self) -> bool:
+    def is_full(self) -> bool:
         return 0 < self.pods_max <= len(self.pods) + sum(one > self.world.now_ms for one in self._counted_ms)
 
     def _remove(self, placed: Placed) -> None:

@@ -84,7 +84,8 @@ class Promises:
             return
         pods = self.cluster.pods_of(journal.shard)
         copies = sum(old.is_in(self.audit.history_of(one.address, journal)) for one in pods)
-        is_recent = self.world.now_ms - self.disturbances.changed_ms < NOTICE_MS // 2
+        changed_ms = max(self.disturbances.changed_ms, self.cluster.kubernetes.operator_deletion_ms)
+        is_recent = self.world.now_ms - changed_ms < NOTICE_MS // 2
         if (
             copies <= self.layout.replicas
             and not is_recent

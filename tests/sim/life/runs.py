@@ -24,6 +24,7 @@ from tests.sim.life.ending import end
 from tests.sim.life.group import ROLES, Group
 from tests.sim.life.group_ending import end_group
 from tests.sim.life.layout import (
+    TINY_MEMORY,
     Layout,
     draw_changing_layout,
     draw_copies_layout,
@@ -131,6 +132,22 @@ END_OF_MODE: Final = ("repair", "wait for=12s", "set-durability durability=async
 AWAIT_SHARE: Final = 0.5
 # A spec without a memory limit often relies on a LimitRange.
 LIMIT_RANGE_SHARE: Final = 0.4
+# Some of those specs lose most of their memory, and then meet each cause for which Pods are created.
+LOWERED_SHARE: Final = 0.25
+LOWERED_STORIES: Final = (
+    "restart",
+    "restart then=6s, kill on=replica",
+    "restart then=6s, cut-link on=replica for=6s then=0, kill on=same",
+    "kill state=back-off for=10s",
+    "kill on=replica state=back-off for=10s",
+    "delete-pod",
+    "delete-pod on=replica then=8s, switch-over on=replica by=annotation",
+    "drain",
+    "drain on=replica then=8s, drain on=master",
+    "quota, restart",
+    "revert",
+)
+LOWERED_WAITS_MS: Final = (300, 2_500, 8_000, 14_000, 14_000)
 # These seeds give every kind the same chance, so that the rare kinds also meet each other.
 UNIFORM_SHARE: Final = 0.2
 RESHARDING_OPERATIONS: Final = (
@@ -175,7 +192,10 @@ def draw(seed: int) -> list[Step]:
     if seed >= WIDE_SEED_MIN:
         return _draw_stories(random, random.choice(WIDE_LAYOUTS)(random, seed))
     if seed >= CHANGE_SEED_MIN:
-        return _draw_changes(random, draw_changing_layout(random, seed))
+        layout = draw_changing_layout(random, seed)
+        if layout.memory == "none" and (own := Random(f"small pods {seed}")).random() < LOWERED_SHARE:
+            return _draw_lowered_limit(own, layout)
+        return _draw_changes(random, layout)
     if seed >= SITE_SEED_MIN:
         return _draw_resharding(random, draw_site_layout(random, seed))
     if seed >= RESHARDING_SEED_MIN:
@@ -259,6 +279,16 @@ def _draw_changes(random: Random, layout: Layout) -> list[Step]:
         is_awaited = step.name in CHANGES and random.random() < AWAIT_SHARE
         steps += [step, Step("await")] if is_awaited else [step]
         steps += [wait] * (not is_awaited or random.random() < AWAIT_SHARE)
+    return steps
+
+
+def _draw_lowered_limit(random: Random, layout: Layout) -> list[Step]:
+    """Lower the LimitRange, and draw a few `LOWERED_STORIES`. The ending corrects the LimitRange."""
+    steps = [layout.step(), Step("limit-range", {"memory": TINY_MEMORY}), Step("wait", {"for": 2_000})]
+    for story in random.choices(LOWERED_STORIES, k=random.choice((1, 2, 3))):
+        for step in _tell(random, [parse_step(line) for line in story.split(", ")], layout):
+            wait_ms = _vary(random, step.number("then", random.choice(LOWERED_WAITS_MS)))
+            steps += [step.without("then"), *[Step("wait", {"for": wait_ms})] * bool(wait_ms)]
     return steps
 
 

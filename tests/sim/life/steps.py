@@ -19,6 +19,7 @@ from functools import partial
 from itertools import permutations
 from typing import Final
 
+from redoubt_operator.model.names import ANNOTATION_SWITCHOVER
 from testbed.simulator.timed import POINTS
 from testbed.simulator.world import NotInTime
 from tests.sim.kubernetes import GRACE_MS, Placed
@@ -56,10 +57,16 @@ DESTRUCTIVE: Final = (
 
 
 def switch_over(life: Life, step: Step, victim: Placed) -> None:
-    """Ask the shard's master to hand over to a member. With `scope=all`, gather all masters in its domain."""
+    """Ask the shard's master to hand over to a member. With `scope=all`, gather all masters in its domain.
+
+    With `by=annotation`, ask the operator instead.
+    """
     cluster = life.cluster
     targets = cluster.pods_on(cluster.domain_of(victim.pod.node)) if step.word("scope") == "all" else [victim]
     begin(life, step, Disturbance(Effect.PLANNED), 0)
+    if step.word("by") == "annotation":
+        cluster.annotate(ANNOTATION_SWITCHOVER, f"{victim.pod.shard}/{victim.pod.name} {life.world.now_ms}")
+        return
     for target in {one.pod.shard or 0: one for one in targets}.values():
         master = cluster.master_of(target.pod.shard or 0)
         connection = life.clients.connect(master)

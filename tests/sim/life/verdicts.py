@@ -3,6 +3,7 @@
 - The verdict that Helm and Flux read is Current only if the change is in force.
 - The verdict becomes Failed only if the change cannot finish, and then names a field or a policy.
 - The operator never deletes the last member of a shard that can hold the shard's data.
+- `small_pods.py` has the checks for a LimitRange that is too low.
 
 The verdict follows sigs.k8s.io/cli-utils/pkg/kstatus. Which values cannot work follows from the constants in
 `layout.py`, and not from the product's own estimates.
@@ -21,6 +22,7 @@ from tests.sim.life.cluster import Cluster
 from tests.sim.life.disturbances import NEVER, Disturbance, Disturbances, Effect
 from tests.sim.life.layout import TINY_DATA_BYTES, TINY_MEMORY, TINY_SIZE
 from tests.sim.life.script import Violation
+from tests.sim.life.small_pods import SmallPods
 from tests.sim.managed_sites import USER_PENDING
 
 CURRENT: Final = "Current"
@@ -38,7 +40,9 @@ class Verdicts:
         self.cluster, self.disturbances, self.world = cluster, disturbances, cluster.world
         self._judged: set[tuple[str, int, str]] = set()
         self._obstructed_ms = -NEVER  # When the change last had a reason to fail.
+        self._small_pods = SmallPods(cluster)
         cluster.kubernetes.on_operator_deletion = self._check_deletion
+        cluster.kubernetes.on_operator_creation = self._small_pods.check_creation
 
     def verdict(self) -> str:
         cluster = self.cluster
@@ -72,6 +76,10 @@ class Verdicts:
         cluster, verdict = self.cluster, self.verdict()
         if self.faults() or self._cannot_finish():
             self._obstructed_ms = self.world.now_ms
+        # A small Pod keeps a fault unsettled, so only the faults that last count here.
+        is_disturbed = any(one.effect is not Effect.PLANNED for one in self.disturbances.active())
+        is_due = not is_disturbed and self.disturbances.is_operator_working()
+        self._small_pods.check(is_current=verdict == CURRENT, is_due=is_due)
         key = (cluster.meta.uid, cluster.meta.generation, verdict)
         if key in self._judged:
             return  # A pipeline acts on the first verdict.
@@ -118,7 +126,10 @@ class Verdicts:
 
     def _check_deletion(self, placed: Placed) -> None:
         cluster, shard = self.cluster, placed.pod.shard or 0
-        if not cluster.is_running(placed.address) or cluster.spec.hibernate or shard >= cluster.shards:
+        if cluster.spec.hibernate or shard >= cluster.shards:
+            return
+        self._small_pods.check_deletion(placed)
+        if not cluster.is_running(placed.address):
             return
         is_large = used_memory(cluster.cluster(placed.address).state.keyspaces) > TINY_DATA_BYTES
         others = [one for one in cluster.pods_of(shard) if one is not placed and not one.pod.is_terminating]
