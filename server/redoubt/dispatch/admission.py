@@ -277,13 +277,19 @@ def write_refusal(ctx: Session, row: Row, argv: list[bytes], gates: int, flags: 
 
 
 def _has_room(ctx: Session, row: Row, argv: list[bytes], flags: int) -> bool:
-    maintenance = ctx.state.maintenance
-    if flags & ENQUEUES and not maintenance.has_producers:
-        maintenance.has_producers = _extends_queue(ctx, row, argv)
-    has_room = maintenance.has_room() or may_drain(ctx, ctx, row, argv, flags)
+    if flags & ENQUEUES:
+        note_queue(ctx, row, argv)
+    has_room = ctx.state.maintenance.has_room() or may_drain(ctx, ctx, row, argv, flags)
     if flags & ENQUEUES:
         queue_roles.note_push(ctx, not has_room)
     return has_room
+
+
+def note_queue(ctx: Session, row: Row, argv: list[bytes]) -> None:
+    """Note that the server has a queue, if this push of a client or a script extends one."""
+    maintenance = ctx.state.maintenance
+    if not maintenance.has_producers:
+        maintenance.has_producers = _extends_queue(ctx, row, argv)
 
 
 def may_drain(client: Session, ctx: Session, row: Row, argv: list[bytes], flags: int) -> bool:

@@ -27,6 +27,7 @@ from redoubt.clients.permissions import IN_SCRIPT
 from redoubt.command_table.declare import (
     CONSUMES,
     DENYOOM,
+    ENQUEUES,
     MAY_REPLICATE,
     NOSCRIPT,
     STALE,
@@ -48,7 +49,15 @@ from redoubt.command_table.gates import (
 )
 from redoubt.data.encodings.integers import parse_integer
 from redoubt.dispatch import atomic_unit
-from redoubt.dispatch.admission import DISK, MASTER_DOWN, NO_REPLICAS, READ_ONLY, may_drain, memory_refusal
+from redoubt.dispatch.admission import (
+    DISK,
+    MASTER_DOWN,
+    NO_REPLICAS,
+    READ_ONLY,
+    may_drain,
+    memory_refusal,
+    note_queue,
+)
 from redoubt.hooks.memory import UNLIMITED_BYTES
 from redoubt.resp.replies import NO_REPLY, CommandError, ErrorReply, Reply
 from redoubt.resp.requests import RequestParser
@@ -284,6 +293,8 @@ class ScriptEngine:
                 return NO_REPLICAS
         if flags & CONSUMES:
             queue_roles.note_consumer(run.caller)
+        if flags & ENQUEUES and gates & GATE_MEMORY:
+            note_queue(self.session(), row, argv)
         if run.is_out_of_memory and not run.has_written and not run.flags & FLAG_ALLOW_OOM:
             if flags & DENYOOM and not may_drain(run.caller, self.session(), row, argv, flags):
                 return memory_refusal(self.state)

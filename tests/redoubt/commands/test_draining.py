@@ -38,7 +38,11 @@ def test_a_worker_takes_and_deletes_every_job(move, job_bytes) -> None:
 
 
 def test_a_move_admits_no_other_write_of_its_transaction() -> None:
-    client, _ = full_queue(200_000)
+    """Other data fills this server, so the server leaves no room for the other writes of workers."""
+    client, count = Harness("--maxmemory", "4mb").connect(), 0
+    client.ask("LPUSH", "wait", "job")
+    while client.ask("SET", f"key:{count}", b"x" * 200_000) != OOM:
+        count += 1
     assert client.pipeline("MULTI", "RPOPLPUSH wait active", "SET more 1", "EXEC")[2] == OOM
     assert client.ask("EXISTS", "active", "more") == 0
 

@@ -153,3 +153,16 @@ def test_a_worker_that_only_adds_jobs_meets_one_limit_for_all_its_writes():
     worker.ask("RPOP", "jobs")
     assert 0 < fill(worker, "LPUSH", "jobs") * len(VALUE) <= MAXMEMORY // 4 // 16
     assert is_refused(worker, "SET", "lock", 1)
+
+
+@pytest.mark.parametrize(("command", "is_queue"), [("LPUSH", True), ("SADD", False)])
+def test_a_queue_that_only_scripts_use_leaves_its_workers_room(command, is_queue):
+    """BullMQ sends every write in a script."""
+    harness = Harness("--maxmemory", str(MAXMEMORY // 4))
+    harness.advance(200)
+    web, worker = harness.connect(f"{WEB}:1"), harness.connect(f"{WORKER}:1")
+    add = f"redis.call('{command}', 'jobs', redis.call('INCR', 'id') .. ARGV[1])"
+    fill(web, "EVAL", add, 0)
+    worker.ask(*SCRIPT, "ZREM", "delayed", "job")
+    assert is_refused(worker, "EVAL", add, 0, VALUE) != is_queue
+    assert is_refused(web, "EVAL", add, 0, VALUE)
