@@ -7,7 +7,8 @@ from itertools import pairwise
 
 import pytest
 
-from redoubt.follow.write_fence import WriteFence
+from redoubt.follow.cutover import open_target
+from redoubt.follow.write_fence import WriteFence, failed_over
 from testbed.follow import following, refuses_writes
 from testbed.preloaded import server_process
 from testbed.process_cluster import AT_ONCE, address, ask
@@ -66,6 +67,39 @@ def test_a_failover_during_the_write_pause_fails_the_cutover(monkeypatch: pytest
         monkeypatch.setattr("redoubt.follow.key_scanner.check_same_master", lambda *_: None)
         assert cut_over(master, target)["message"].startswith("the source has failed over")
         assert ask(master, "CONFIG", "GET", "min-replicas-to-write")[1] == b"0"
+
+
+def test_a_failover_after_the_last_check_promotes_a_closed_replica(monkeypatch: pytest.MonkeyPatch) -> None:
+    with ExitStack() as stack:
+        master, replica = chain(stack, 2)
+        target = stack.enter_context(server_process(*AT_ONCE))
+
+        def fail_over_and_open(follow_target) -> None:
+            swap_roles(master, replica)
+            open_target(follow_target)
+
+        monkeypatch.setattr("redoubt.follow.cutover.open_target", fail_over_and_open)
+        assert cut_over(master, target)["reason"] == ""
+        assert refuses_writes(replica)
+
+
+def test_a_failed_cutover_reopens_every_replica(monkeypatch: pytest.MonkeyPatch) -> None:
+    with ExitStack() as stack:
+        servers = chain(stack, 3)
+        target = stack.enter_context(server_process(*AT_ONCE))
+        ask(servers[2], "CONFIG", "SET", "min-replicas-to-write", 1)
+        seen = []
+
+        def settings() -> list[bytes]:
+            return [ask(one, "CONFIG", "GET", "min-replicas-to-write")[1] for one in servers]
+
+        def fail(follow_target) -> None:
+            seen.extend(settings())
+            raise failed_over("a test says so")
+
+        monkeypatch.setattr("redoubt.follow.cutover.open_target", fail)
+        assert cut_over(servers[0], target)["message"].startswith("the source has failed over")
+        assert (seen, settings()) == ([b"1000000"] * 3, [b"0", b"0", b"1"])
 
 
 def test_replicas_that_name_each_other_are_refused() -> None:

@@ -149,6 +149,8 @@ class Cutover:
             self._finish(began_s + self._pause_s * SHARE_FOR_LAST_WRITES)
             for fence in fences:
                 fence.seal()
+            # Close the replicas before the last check of the roles, so that no failover opens the source.
+            errors = [error for fence in fences for error in fence.seal_replicas(set())]
             # The pause may have ended before the source was closed, and let more writes in.
             deadline_s = time.monotonic() + self._pause_s
             self._drive(self._comparison.catch_up(), deadline_s)
@@ -162,7 +164,7 @@ class Cutover:
         self._results["heldMs"] = round((time.monotonic() - began_s) * 1000)
         for fence in fences:
             fence.disconnect_clients()
-        if errors := [error for fence in fences for error in fence.seal_replicas(set())]:
+        if errors:
             self._results["unclosedReplicas"] = {"count": len(errors), "firstError": errors[0]}
 
     def _finish(self, deadline_s: float) -> None:

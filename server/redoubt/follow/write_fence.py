@@ -46,6 +46,7 @@ class WriteFence:
         self._before: dict[str, str] = {}
         """The previous values of the directives that close the source."""
         self._is_paused = False
+        self._replicas: list[WriteFence] = []
 
     def check(self) -> None:
         """Raise TransferError unless the source can be fenced. The check changes nothing."""
@@ -117,11 +118,19 @@ class WriteFence:
         if ours is None or ours != theirs:
             raise ClusterError(f"{replica.address} does not report the replication ID of {self.node.address}")
         fence = WriteFence(replica)
+        self._replicas.append(fence)
         fence.seal()
         return fence.seal_replicas(visited)
 
     def open(self) -> None:
-        """Accept writes again. Never raises."""
+        """Accept writes again, also on a replica that has been promoted meanwhile. Never raises."""
+        self._restore()
+        while self._replicas:
+            fence = self._replicas.pop()
+            with closing(fence.node.client):
+                fence.open()
+
+    def _restore(self) -> None:
         for _ in range(OPEN_ATTEMPTS):
             with suppress(ClusterError):
                 for name, value in self._before.items():
