@@ -87,6 +87,22 @@ def failover_candidate(view: ClusterView, shard: Shard) -> Server | None:
     return _best_replica(view, shard) or (newest_copy(shard) if shard.is_complete else None)
 
 
+def shard_of_lost_owner(view: ClusterView, shard: Shard) -> Shard | None:
+    """Return another shard to which the absent owner of this shard's slots may belong.
+
+    An outdated status knows neither a finished migration nor a new master, and leaves the slots here.
+    """
+
+    def is_followed(owner_id: str, within: Shard) -> bool:
+        return any(one.status and one.status.master_id == owner_id for one in within.servers)
+
+    for other in view.shards:
+        owners = (one for one in shard.owner_ids if one in other.owner_ids and not is_followed(one, shard))
+        if other is not shard and any(is_followed(one, other) or not other.is_complete for one in owners):
+            return other
+    return None
+
+
 def exporters(shard: Shard) -> list[Server]:
     """Return the members that have replaced a synchronous master which was granting the shard's last slots.
 

@@ -90,6 +90,8 @@ def next_master(
         if candidate is None or candidate.is_idle_master or not _demands_proof(candidate):
             return Wait("No member can prove that it has every acknowledged write.")
     if candidate is None or candidate.status is None or not candidate.is_synced_replica:
+        if (other := evidence.shard_of_lost_owner(view, shard)) is not None:
+            return Wait(f"The slots of shard {shard.index} may have moved to shard {other.index}.")
         return _newest_copy(shard)
     waited_s = max(age_s(view.seen, SlotsCovered.name, status, now_s) for status in ("False", "Unknown"))
     if not shard.is_synchronous and (newer := _newer_copy(spec, view, shard, candidate, waited_s)):
