@@ -123,8 +123,10 @@ class Audit:
             host = self.world.hosts.get(placed.address)
             process = None if host is None or host.node is None else self.world.processes[host]
             last = journal.last_by_process.get(process)
+            if last is None or last.acknowledged_ms < journal.moved_ms:
+                continue  # The slot has been at another shard since, which answers for its losses.
             history = self.history_of(placed.address, journal)
-            if last is not None and last not in self._dropped and history and not last.is_in(history):
+            if last not in self._dropped and history and not last.is_in(history):
                 own = [one for one in journal.acknowledged if one.process is process]
                 self._dropped |= {one for one in own if not one.is_in(history)}
                 if not any(last.token in data for path, data in placed.disk.items() if DIVERGED in path):

@@ -119,8 +119,8 @@ class Clients:
     def follow_slots(self) -> None:
         """Assign each journal to the shard that now has its slot."""
         for journal in self.journals if self.cluster.layout.reshards else ():
-            if (shard := self.cluster.shard_of(key_slot(journal.key))) is not None:
-                journal.shard = shard
+            if (shard := self.cluster.shard_of(key_slot(journal.key))) not in (None, journal.shard):
+                journal.shard, journal.moved_ms = shard, self.world.now_ms
 
     def journals_of(self, shard: int | None) -> list[Journal]:
         return [one for one in self.journals if one.shard == shard]

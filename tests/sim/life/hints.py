@@ -37,6 +37,8 @@ def follow_hints(life: Life) -> None:
                 volumes[name] = (replace(volumes[name][0], is_retired=True), volumes[name][1])
             cluster.kubernetes.changes += 1
         elif blocker["reason"] == "NoHeadroom" and not life.capacity.unanswered_pressure():
+            if cluster.wanted.topology == "Replicated":
+                cluster.change(replace(cluster.wanted, topology="Cluster"))
             cluster.edit(shards=len(cluster.members))
         else:
             continue

@@ -83,6 +83,7 @@ class Journal:
 
     def __init__(self, shard: int, tag: str) -> None:
         self.shard = shard
+        self.moved_ms = 0  # When its slot last changed the shard.
         self.prefix = b"{%b}" % tag.encode()
         self.key = self.prefix + b"journal"
         self.work_key = self.prefix + b"work"  # The slow commands change this key.

@@ -356,7 +356,8 @@ def _plan_moves(
             Blocker(
                 BlockerReason.NO_HEADROOM,
                 full,
-                "Delete keys, raise the memory limit in spec.resources, or keep more shards in spec.shards.",
+                "Delete keys, raise the memory limit in spec.resources, or keep more shards in spec.shards. "
+                "Several shards need the topology Cluster.",
             )
         )
         return journal
