@@ -240,7 +240,7 @@ CHANGE_RULES: Final = (
         PLAN + "rollout/member_proof.py",
         "if shortage is None or member",
         "if True or member",
-        seed=3_000_031,
+        seed=3_000_013,
     ),
     BrokenRule(
         "a-new-volume-needs-no-trial",
@@ -254,7 +254,7 @@ CHANGE_RULES: Final = (
         PLAN + "core/view.py",
         "if one is self.master or one is oldest)",
         "if one is self.master)",
-        seed=3_002_007,
+        seed=3_001_337,
     ),
     BrokenRule(
         "a-small-member-stays",

@@ -142,7 +142,7 @@ LOWERED_STORIES: Final = (
     "kill on=replica state=back-off for=10s",
     "delete-pod",
     "delete-pod on=replica then=8s, switch-over on=replica by=annotation",
-    "drain",
+    "restart then=3s, delete-pod on=replica then=4s, kill on=master",
     "drain on=replica then=8s, drain on=master",
     "quota, restart",
     "revert",
