@@ -31,6 +31,7 @@ from tests.redoubt_operator.certificates.test_pem_variants import KEYS, VARIANTS
 pytestmark = [pytest.mark.cluster, pytest.mark.proof]
 
 RESTART = {"podTemplate": {"labels": {"team": "shop"}}}
+LOCKED_OUT = "No client can log in"
 
 
 def stored(**storage):
@@ -40,6 +41,12 @@ def stored(**storage):
 def prediction(deployment, spec):
     manifest = resource(deployment.name, deployment.namespace, spec)
     return plugin(deployment, "check", "-f", "-", manifest=manifest).stdout
+
+
+def set_default_memory(deployment, memory):
+    limits = [{"type": "Container", "default": {"memory": memory}}]
+    manifest = {"apiVersion": "v1", "kind": "LimitRange", "metadata": {"name": "defaults"}}
+    deployment.platform.apply(manifest | {"spec": {"limits": limits}}, deployment.namespace)
 
 
 def test_less_memory_is_refused_for_data_and_evicts_in_a_cache(deployment):
@@ -60,9 +67,7 @@ def test_a_limit_range_cannot_make_an_update_end_on_a_full_master(platform):
         spec = {"topology": "Replicated"}
         settle(deployment, spec)
         keys, first = fill(deployment, 90), deployment.master_of(0)["metadata"]["uid"]
-        limits = [{"type": "Container", "default": {"memory": "170Mi"}}]
-        manifest = {"apiVersion": "v1", "kind": "LimitRange", "metadata": {"name": "defaults"}}
-        platform.apply(manifest | {"spec": {"limits": limits}}, deployment.namespace)
+        set_default_memory(deployment, "170Mi")
         spec |= RESTART
         deployment.wait_until(
             lambda: "memory limit of 170Mi" in prediction(deployment, spec), TIMEOUT_S, "check sees the data"
@@ -71,11 +76,29 @@ def test_a_limit_range_cannot_make_an_update_end_on_a_full_master(platform):
         deployment.apply(**spec)
         wait_for_problem(deployment, "memory limit of 170Mi")
         assert deployment.master_of(0)["metadata"]["uid"] == first and master(deployment).set("key:0", "new")
-        limits[0]["default"]["memory"] = "256Mi"
-        platform.apply(manifest | {"spec": {"limits": limits}}, deployment.namespace)
+        set_default_memory(deployment, "256Mi")
         settle(deployment, spec)
         assert deployment.master_of(0)["metadata"]["uid"] != first
         assert master(deployment).set("key:0", "newer") and master(deployment).dbsize() == keys
+
+
+def test_a_deleted_replica_that_returns_too_small_stalls_until_the_limit_range_is_corrected(platform):
+    with under_quota(platform, {"pods": "10"}) as deployment:
+        spec = {"topology": "Replicated"}
+        settle(deployment, spec)
+        keys, first = fill(deployment, 90), deployment.master_of(0)["metadata"]["uid"]
+        set_default_memory(deployment, "170Mi")
+        [replica] = [one["metadata"] for one in deployment.pods() if one["metadata"]["uid"] != first]
+        platform.kubectl("delete", "pod", replica["name"], "-n", deployment.namespace)
+        wait_for_problem(deployment, "A LimitRange or a webhook sets this limit")
+        deployment.wait_synced()
+        assert deployment.condition("Stalled") == "True" and "The cause may be" not in problems(deployment)
+        refused = plugin(deployment, "switchover", deployment.name, "0")
+        assert refused.returncode and "memory limit of 170Mi" in refused.stdout + refused.stderr
+        set_default_memory(deployment, "256Mi")
+        settle(deployment, spec)
+        assert deployment.master_of(0)["metadata"]["uid"] == first
+        assert master(deployment).set("key:0", "new") and master(deployment).dbsize() == keys
 
 
 @pytest.mark.parametrize("mode", ["rdb", "aof"])
@@ -170,6 +193,29 @@ def test_check_asks_the_quota_for_added_members_only(platform):
         settle(deployment, spec)
         assert "exceeded quota" in prediction(deployment, REPLICATED | {"replicasPerShard": 3})
         assert "Effect: rolling update" in prediction(deployment, spec | RESTART)
+
+
+def test_check_asks_the_quota_for_an_added_shard(platform):
+    with under_quota(platform, {"limits.memory": "512Mi"}) as deployment:
+        spec = REPLICATED | {"topology": "Cluster", "shards": 1, "replicasPerShard": 0}
+        settle(deployment, spec)
+        assert "0 errors" in prediction(deployment, spec | {"shards": 2})
+        assert "no room for 2 more members" in prediction(deployment, spec | {"shards": 3})
+
+
+def test_check_reports_that_nobody_can_log_in_without_the_default_user(deployment):
+    spec = REPLICATED | {"replicasPerShard": 0}
+    locked = spec | {"auth": {"defaultUser": "Disabled"}}
+    settle(deployment, spec)
+    assert LOCKED_OUT not in prediction(deployment, spec) and LOCKED_OUT in prediction(deployment, locked)
+    deployment.apply(**locked)
+    assert LOCKED_OUT in plugin(deployment, "check", deployment.name).stdout
+    deployment.write_secret("app", password="a password for the tests")
+    deployment.apply(**locked, users=[{"name": "app", "passwordSecretName": "app", "acl": ["~*", "+@all"]}])
+    assert LOCKED_OUT not in plugin(deployment, "check", deployment.name).stdout
+    deployment.log_in_as("app", "a password for the tests")
+    deployment.wait_settled()
+    assert master(deployment).set("key", "value")
 
 
 def test_a_second_disruption_budget_is_reported(deployment):
