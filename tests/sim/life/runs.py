@@ -464,7 +464,7 @@ def undrawn_pairs(runs: Sequence[list[Step]]) -> list[tuple[str, str]]:
     """
     layouts = {replace(layout_of(steps[0]), seed=0) for steps in runs}
     missing = {pair for names in {_drawable(one) for one in layouts} for pair in product(names, repeat=2)}
-    return sorted(missing.difference(*map(_pairs_of, runs)))
+    return sorted(missing.difference(*map(pairs_of, runs)))
 
 
 def completing_seeds(seeds: Sequence[int]) -> list[int]:
@@ -473,13 +473,13 @@ def completing_seeds(seeds: Sequence[int]) -> list[int]:
     for seed in range(seeds[-1] + 1, seeds[-1] + SEARCHED_SEEDS_MAX):
         if not missing:
             break
-        if new := missing & _pairs_of(draw(seed)):
+        if new := missing & pairs_of(draw(seed)):
             missing -= new
             found.append(seed)
     return found
 
 
-def _pairs_of(steps: list[Step]) -> set[tuple[str, str]]:
+def pairs_of(steps: list[Step]) -> set[tuple[str, str]]:
     periods = " ".join(one.name for one in steps).split("repair")
     return {pair for period in periods for pair in combinations(period.split(), 2)}
 
