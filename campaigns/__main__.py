@@ -17,6 +17,7 @@ CAMPAIGNS: Final = {
     "client-matrix": ("bench.client_matrix", "Run client libraries through maintenance and failures."),
     "crash": ("bench.crash", "Kill a server under load, and check its AOF."),
     "drift": ("bench.drift", "Keep a nearly full shard under steady load for hours."),
+    "full-queues": ("bench.full_queues", "Count the jobs that four queue libraries lose on a full server."),
     "memory": ("bench.memory_limits", "Run a full, busy shard under a hard memory limit."),
     "memory-parity": ("bench.memory_parity", "Run the same workloads on Redis and Redoubt in equal Pods."),
     "mutants": ("bench.mutants", "Run mutation tests on the safety-critical modules."),

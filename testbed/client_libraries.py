@@ -2,12 +2,13 @@
 
 Celery pins versions that must not bind the rest of the project, ioredis is JavaScript, and Jedis is Java.
 Each list of packages gets its own directory. pip, npm and Maven use the registries that the machine
-configures.
+configures. Ruby and its libraries come from Debian.
 """
 
 from __future__ import annotations
 
 import hashlib
+import os
 import shutil
 import subprocess
 import sys
@@ -19,6 +20,7 @@ from typing import Final
 from devcluster.prebuilt import locked
 from devcluster.progress import Progress
 from devcluster.state import cache_directory
+from testbed import debian
 from testbed.utilities import program
 
 INSTALL_SECONDS_MAX: Final = 900
@@ -38,6 +40,22 @@ def node_path_with(*packages: str) -> str:
     """Return a NODE_PATH that has these packages from npm."""
     program("node")
     return str(_installed("node", _make_node, *packages))
+
+
+def ruby_with(*packages: str) -> tuple[str, dict[str, str]]:
+    """Return Ruby, and the environment variables with which Ruby finds these packages from Debian."""
+    root = debian.unpack_with_dependencies(*packages)
+
+    def found(*patterns: str) -> list[str]:
+        """A dependency that the machine already has is not unpacked."""
+        return [str(one) for base in (root, Path("/")) for pattern in patterns for one in base.glob(pattern)]
+
+    places = {
+        "LD_LIBRARY_PATH": found("usr/lib/*-linux-gnu"),
+        "RUBYLIB": found("usr/lib/ruby/vendor_ruby", "usr/lib/ruby/[0-9]*", "usr/lib/*/ruby/[0-9]*"),
+        "GEM_PATH": found("usr/share/rubygems-integration/*", "usr/lib/ruby/gems/*"),
+    }
+    return found("usr/bin/ruby[0-9]*")[0], {name: os.pathsep.join(one) for name, one in places.items()}
 
 
 def class_path_with(pom: str) -> str:

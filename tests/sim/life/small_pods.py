@@ -56,7 +56,7 @@ class SmallPods:
                 raise Violation("verdict", f"a hint names a field for the fault of a policy: {blocker}")
 
     def check_deletion(self, placed: Placed) -> None:
-        """Judge the operator's deletion of a member of a shard that stays."""
+        """Check the operator's deletion of a member of a shard that stays."""
         is_lost = placed.pod.node in self.cluster.removed or placed.pod.node in self.cluster.cordoned
         is_dispensable = _is_tiny(placed) or is_lost or _fails_at_start(placed) or self._is_spare(placed)
         if self._is_foreseeable(placed) and not is_dispensable:
