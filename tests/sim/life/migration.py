@@ -4,7 +4,8 @@ The clients write to the source until the cutover. The faults hit the source, th
 
 - A cutover succeeds, or the cluster becomes Ready, only if the target has exactly the data of the source.
 - From then on, the source acknowledges no write.
-- After the repair, a cutover succeeds. The cluster then needs a person only if the target has lost data.
+- After the repair, a cutover succeeds, or a person starts over after several failovers of the source.
+- The cluster then needs a person only if the target has lost data.
 
 The source loses no write in its own faults. The operator does not read the progress of the migration Pod.
 """
@@ -17,6 +18,7 @@ from typing import Any, Final
 
 from redoubt.cluster.slots import SLOTS, key_slot
 from redoubt.follow import program
+from redoubt.toolkit.transfer.error_hints import COPY_ANYWAY
 from redoubt_operator.model.names import restore_pod_name
 from redoubt_operator.model.timestamps import rfc3339
 from redoubt_operator.plan.backup.lost_result import KEEP_HINT
@@ -53,6 +55,8 @@ class Migration:
         self.source = Shards(layout.seed, layout.source, 1, self.world, **config)
         self.source.invariants.prefix = "10.0."
         self._done_ms = 0
+        self._switchovers = 0
+        self._replace: list[str] = []  # Further arguments of the next migration Pod.
         self._pod: dict[str, Any] | None = None
         self._follower: Program | None = None
         self._cutover: Program | None = None
@@ -84,6 +88,7 @@ class Migration:
 
     def switch_source(self) -> None:
         if connection := self.clients.connect(self.source.master_of(0)):
+            self._switchovers += 1
             connection.send([[b"REDOUBT", b"HANDOVER"]], lambda _: connection.close())
 
     def kill_source(self) -> None:
@@ -113,9 +118,16 @@ class Migration:
             log.info("redoubt-follow cutover: %s", cutover.output.getvalue().strip())
             if cutover.exit_code == 0:
                 self._check_cutover("the cutover has succeeded")
+            elif self._switchovers > 1 and COPY_ANYWAY in cutover.output.getvalue():
+                self._start_over()
         if self.cluster.holds("Ready"):
             self._check_cutover("the cluster is Ready")
         self._follow_hint()
+
+    def _start_over(self) -> None:
+        """Two failovers erase the replication ID, so the tool takes deleted keys for a loss of the source."""
+        self._switchovers, self._replace = 0, ["--replace"]
+        self.delete_pod(is_graceful=False)
 
     def _follow_hint(self) -> None:
         """Keep the data if the result has ended with its Pod, and the target has lost its copy too."""
@@ -167,7 +179,8 @@ class Migration:
             self._follower = None
             kubernetes.changes += 1
         if self._follower is None and pod is not None and "status" not in pod:
-            self._pod, self._follower = pod, self._run(local_arguments(pod, self._report))
+            self._pod, self._follower = pod, self._run(local_arguments(pod, self._report) + self._replace)
+            self._replace = []
 
     def _run(self, words: list[str]) -> Program:
         return Program(self.world, CONTROL_PLANE, lambda: program.run(words, {}), self._resolve)
