@@ -179,6 +179,18 @@ def test_a_primary_that_lost_its_data_erases_nothing_without_the_override():
     assert get(us) is None
 
 
+def test_an_old_primary_erases_nothing_for_a_promoted_site_that_lost_its_data():
+    group = filled(shards=2, replicas=0).join()
+    eu, us = group.sites
+    group.isolate(eu)
+    group.force(us)
+    restart(us, us.members[0])
+    group.wait(lambda: us.all_masters(role="primary", has_data=1), 20_000, "the empty shard serves")
+    group.world.heal()
+    wait_for_problem(group, eu, "DifferentData")
+    assert get(eu) == b"old"
+
+
 def test_a_cluster_with_data_of_its_own_erases_nothing_without_the_override():
     group = filled(shards=1, replicas=0)
     eu, us = group.sites

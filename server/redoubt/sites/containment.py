@@ -45,6 +45,16 @@ def has_lost_writes(record: Record, source: Record, verdict: Verdict) -> bool:
     return is_missing and not was_forced
 
 
+def is_outlived(record: Record, source: Record) -> bool:
+    """Return whether the source is a shard that a scale-out has added, and a later term has ended this data.
+
+    Both sites can add a shard with the same number while their link is down. The lineages then differ
+    although no shard has lost its data, and the promotion has decided which data stays.
+    """
+    is_later = source.term.group == record.term.group and source.term.order()[:-1] > record.term.order()[:-1]
+    return source.is_added and is_later
+
+
 def history_of(answer: Answer) -> History:
     """Return the history of the master that has answered. An older release names only its last stream."""
     if answer.history or not answer.replid:

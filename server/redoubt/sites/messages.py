@@ -105,6 +105,8 @@ class Record:
     """No member may seal this data for `known`."""
     is_refusing: bool = False
     """Set by a standby, whose data has writes that the primary has lost."""
+    is_added: bool = False
+    """The lineage began without slots, in a scale-out. A shard that has lost its data begins with slots."""
 
     def rank(self) -> tuple[int, int]:
         """Return a key that sorts newer claims to a slot last."""

@@ -278,7 +278,10 @@ class Transitions:
             origin = Origin(record.seal, replication.replid, replication.offset, site.stream.database)
             self.downstream.expect_standbys(now_ms)
         lineage = record.lineage if record is not None else new_id(site.state.random)
-        written = Record(lineage, site.shard(), term, term, myself.slots, myself.config_epoch)
+        is_added = record.is_added if record is not None else not myself.slots
+        written = Record(
+            lineage, site.shard(), term, term, myself.slots, myself.config_epoch, is_added=is_added
+        )
         written = replace(written, origin=origin, inherited_ms=inherited_ms, inherited=inherited)
         site.write(replace(written, awaited_site=awaited, departures=record.departures if record else ()))
         site.cluster.migrations.sweeper.add_foreign()

@@ -256,7 +256,7 @@ class Upstream(LinkOwner):
         record, verdict = site.record, containment.judge(site, answer)
         if record is None or record.lineage != source.lineage:
             is_moved = verdict is Verdict.CONTAINS or removed_shards.is_superseded(site, self.slots)
-            if not site.has_keys or is_moved:
+            if not site.has_keys or is_moved or (record and containment.is_outlived(record, source)):
                 return None
             cause = "does not descend from the data here, because it lost its data or this site had its own"
         else:
