@@ -189,7 +189,9 @@ class Group:
         if self.is_forcing():
             self._follow_promotion(self.promotions[-1])
         else:
-            self._follow_hints()
+            self._withdraw_stale_requests()
+        if not self.is_forcing() or self.promotions[-1].is_decided:
+            self._resync_on_request()
 
     def _refresh(self) -> None:
         """Give the operators the current addresses, because the simulation has no load balancers."""
@@ -215,15 +217,16 @@ class Group:
         if len(terms) == 1 and not any(map(self._accepts_writes, self._hosts(self.standbys()))):
             promotion.ended_ms = self.world.now_ms
 
-    def _follow_hints(self) -> None:
-        """Give up the data that only a standby has, and withdraw a request that the operator ignores."""
+    def _withdraw_stale_requests(self) -> None:
         for site in self.sites:
-            cluster = site.cluster
-            if cluster.condition("PrimarySiteApplied")["reason"] == "StaleRequest":
+            if site.cluster.condition("PrimarySiteApplied")["reason"] == "StaleRequest":
                 self.name_primary(site)
-            for blocker in (
-                cluster.blockers() if cluster.holds("Stalled") and site is not self.primary else ()
-            ):
+
+    def _resync_on_request(self) -> None:
+        """Give up the data that only a standby has. An empty former primary needs this to rejoin."""
+        for site in self.standbys():
+            cluster = site.cluster
+            for blocker in cluster.blockers() if cluster.holds("Stalled") else ():
                 if ANNOTATION_RESYNC in blocker["hint"]:
                     if self.exposed_ms <= self._calm_ms:
                         raise Violation("standby", f"site {site.name} needs a person: {blocker['evidence']}")
