@@ -5,9 +5,12 @@ slot maps of the other members name that master, and a slot map does not number 
 
 A replica of the master identifies the shard. Otherwise the most similar initial range decides. That is a
 guess, so nothing may depend on it while an unread volume could contradict it.
+
+The lost master of a migration's source still owns the slots that it had granted. Its successor has their
+keys, but claims the slots only after the target has denied taking them. No guess may give them away.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 
 from redoubt_operator.model.observation import Claim
@@ -30,8 +33,12 @@ def orphaned_slots(
     held: Sequence[tuple[SlotRange, ...]],
     owned: Mapping[str, tuple[SlotRange, ...]],
     claims: Sequence[Claim],
+    targets: Collection[int],
 ) -> dict[int, OrphanedSlots]:
-    """Distribute orphaned slots. `held` has the slots of each shard, and `vacant` the shards without any."""
+    """Distribute orphaned slots. `held` has the slots of each shard, and `vacant` the shards without any.
+
+    `targets` are the vacant shards to which a grant may be open.
+    """
     if not vacant:
         return {}
     taken = tuple(one for slots in held for one in slots)
@@ -41,7 +48,7 @@ def orphaned_slots(
         followed = (one.status.master_id for one in servers if one.status)
         if owner := next((one for one in followed if one in orphans), None):
             found[index] = OrphanedSlots(orphans.pop(owner))
-    unidentified = vacant.keys() - found.keys()
+    unidentified = vacant.keys() - found.keys() - set(targets)
     read = {one.pod.claim for index in unidentified for one in vacant[index] if one.node_id}
     unread = [
         one

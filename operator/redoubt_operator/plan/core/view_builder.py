@@ -276,7 +276,11 @@ def _distribute_slots(
         held.append(mine or parse_slots(str(row.get("slots", ""))))
         if not held[index] and row.get("state") != "Leaving":
             vacant[index] = servers
-    orphaned = orphaned_slots(vacant, held, owned, claims)
+    may_grant = any(slots and _may_have_grant(servers) for slots, servers in zip(held, by_shard, strict=True))
+    targets = [
+        one for one in vacant if may_grant and rows.get(one, {}).get("state") in ("Joining", "Draining")
+    ]
+    orphaned = orphaned_slots(vacant, held, owned, claims, targets)
     for index, found in orphaned.items():
         held[index] = found.slots
     elsewhere = [
@@ -284,6 +288,11 @@ def _distribute_slots(
         for index in range(len(held))
     ]
     return elsewhere, orphaned
+
+
+def _may_have_grant(servers: Sequence[Server]) -> bool:
+    """Return whether a shard lacks a serving master that reports the end of all its slot migrations."""
+    return not any(one.is_serving_master and one.status and not one.status.exports for one in servers)
 
 
 def _blank(servers: list[Server], claims: tuple[Claim, ...], seen: Observation) -> set[str]:

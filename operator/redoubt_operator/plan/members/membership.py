@@ -168,6 +168,10 @@ def forget_removed_members(view: ClusterView, draft: Draft) -> None:
     members = {server.node_id for server in view.reachable_servers}
     served = _slots_served(view)
     sole_owners = {node_id for node_id, slots in view.owned.items() if not covers(served, slots)}
+    # A synchronous successor reclaims granted slots only with a commit, for which it awaits its lost master.
+    for status in (shard.master.status for shard in serving if shard.master is not None):
+        if status is not None and status.exports:
+            sole_owners -= set(status.missing_ids)
     for server in view.reachable_servers:
         master_id = server.status.master_id if server.status is not None else ""
         for node in server.known_nodes:
