@@ -279,3 +279,22 @@ def test_removing_a_shard_keeps_its_writes(shards: int, replicas: int, kill_ms: 
     stage.wait(stage.is_settled)
     for key, value in stage.acknowledged.items():
         assert value in [stage.client.ask(stage.master_of(one), "GET", key) for one in range(shards)]
+
+
+@pytest.mark.parametrize("replicas", [1, 2])
+def test_a_new_shard_without_slots_needs_no_override(seed: int, replicas: int) -> None:
+    stage = Durable(seed, 1, replicas, **RDB)
+    stage.shards = 2
+    stage.edit(shards=2)
+
+    def has_roster() -> bool:
+        hosts = [stage.world.hosts.get(one.address) for one in stage.pods_of(1)]
+        members = [one.node.state.cluster.synchronous for one in hosts if one and one.node]
+        return len(members) == replicas + 1 and all(one.is_member() for one in members)
+
+    stage.world.run_until(has_roster, LIMIT_MS)
+    master, restarted, *_ = (one.pod.name for one in stage.pods_of(1))
+    stage.kubernetes.kill(restarted)
+    stage.kubernetes.lose_node(master)
+    stage.wait(lambda: stage.kubernetes.status["currentShards"] == 2 and stage.is_settled())
+    assert (stage.lost(), stage.loss_is_told(1)) == ([], False)

@@ -346,6 +346,11 @@ class SlotMigration:
         return self.state not in ("success", "failed", "cancelled", "canceled")
 
     @property
+    def is_granted(self) -> bool:
+        """Whether the source has stopped serving the slots, and waits for the target's answer."""
+        return self.state == "failover-granted"
+
+    @property
     def is_export(self) -> bool:
         return self.operation == "EXPORT"
 

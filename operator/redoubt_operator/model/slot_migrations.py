@@ -86,8 +86,11 @@ def is_planning(status: Mapping[str, Any]) -> bool:
 
 
 def is_migrating(status: Mapping[str, Any]) -> bool:
-    """Return whether the status has migrations, so that the sources must be queried about them."""
-    return bool(status.get("moves"))
+    """Return whether the masters must be queried about slot migrations.
+
+    A migration to a shard without slots can outlast its row in `status.moves`, if its outcome is unknown.
+    """
+    return bool(status.get("moves")) or not all(row.get("slots") for row in status.get("shards") or ())
 
 
 def format_migration(move: PlannedMigration) -> dict[str, Any]:

@@ -46,7 +46,11 @@ from redoubt_operator.plan.core.origin import (
 from redoubt_operator.plan.core.view import ClusterView, Shard
 from redoubt_operator.plan.core.view_builder import build_view
 from redoubt_operator.plan.durability.blockers import has_proof, report_blocked_master, report_missing_proof
-from redoubt_operator.plan.durability.override import handle_override_request, waive_proof
+from redoubt_operator.plan.durability.override import (
+    handle_override_request,
+    waive_needless_proof,
+    waive_proof,
+)
 from redoubt_operator.plan.durability.settings import reconcile_durability
 from redoubt_operator.plan.failover.earlier_leaders import lock_out_earlier_leaders
 from redoubt_operator.plan.failover.evidence import exporters
@@ -289,6 +293,7 @@ def _repair_shard(
         if waive_proof(view, shard, draft, why) and shard.master is None:
             promote(spec, view, shard, draft, now_s, is_waived=True)
     elif shard.master is not None:
+        waive_needless_proof(view, shard, draft)
         report_blocked_master(view, shard, draft, now_s)
         record_data_loss(shard, draft)
         assign_replicas(view, shard, shard.master, draft)

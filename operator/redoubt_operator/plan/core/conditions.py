@@ -17,6 +17,7 @@ from redoubt_operator.model.observation import Observation
 from redoubt_operator.model.slots import SLOTS
 from redoubt_operator.model.timestamps import rfc3339, seconds
 from redoubt_operator.plan.core.messages import named
+from redoubt_operator.plan.core.slot_ownership import intersection
 from redoubt_operator.plan.core.view import ClusterView, ServerState
 from redoubt_operator.resource.spec import EvictionPolicy
 
@@ -96,7 +97,21 @@ def slots_available(view: ClusterView) -> int:
     """Count the served slots whose master does not answer CLUSTERDOWN. Only reports use this number."""
     masters = [shard.master for shard in view.shards if shard.master is not None]
     serving = [one.node_id for one in masters if one.status is not None and one.status.cluster_ok]
-    return sum(len(one) for node_id in serving for one in view.owned.get(node_id, ()))
+    owned = sum(len(one) for node_id in serving for one in view.owned.get(node_id, ()))
+    return max(0, owned - slots_in_doubt(view))
+
+
+def slots_in_doubt(view: ClusterView) -> int:
+    """Count the slots that a master has granted to a target which cannot say whether it took them."""
+    answering = {one.master.node_id for one in view.shards if one.master and one.has_proven_master}
+    return sum(
+        len(one)
+        for shard in view.shards
+        if shard.master is not None
+        for export in shard.master.exports
+        if export.is_granted and export.target_id not in answering
+        for one in intersection(export.slots, view.owned.get(shard.master.node_id, ()))
+    )
 
 
 def slots_covered(view: ClusterView) -> Condition:

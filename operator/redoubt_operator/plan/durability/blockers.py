@@ -8,7 +8,7 @@ from typing import Final
 from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.conditions import DurabilityHealthy
 from redoubt_operator.model.names import ANNOTATION_ACCEPT_DATA_LOSS
-from redoubt_operator.plan.core.conditions import age_s
+from redoubt_operator.plan.core.conditions import age_s, unavailable_s
 from redoubt_operator.plan.core.draft import Blocker, Draft
 from redoubt_operator.plan.core.messages import sentences
 from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Shard
@@ -77,16 +77,16 @@ def _promotion_unproven(view: ClusterView, shard: Shard, evidence: str, now_s: f
         f'{ANNOTATION_ACCEPT_DATA_LOSS}="{shard.index} $(date +%s)"` resumes the shard, and loses any '
         "writes that the newest reachable copy lacks.",
     )
-    is_final = (
-        shard.is_complete and age_s(view.seen, DurabilityHealthy.name, "False", now_s) >= PROOF_TIMEOUT_S
-    )
+    blocked_s = age_s(view.seen, DurabilityHealthy.name, "False", now_s)
+    # That condition ignores a shard without slots, for which a migration's source may be waiting.
+    waited_s = unavailable_s(view.seen, now_s) if shard.is_empty else blocked_s
     return Blocker(
         BlockerReason.PROMOTION_UNPROVEN,
         evidence,
         hint,
         shard.index,
         is_transient=True,
-        needs_action=is_final,
+        needs_action=shard.is_complete and waited_s >= PROOF_TIMEOUT_S,
     )
 
 

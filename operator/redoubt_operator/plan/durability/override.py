@@ -11,10 +11,13 @@ from typing import Any, Final
 from redoubt_operator.model.actions import AcceptDataLoss
 from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.names import ANNOTATION_ACCEPT_DATA_LOSS
+from redoubt_operator.model.slots import SLOTS
 from redoubt_operator.model.timestamps import rfc3339, seconds
+from redoubt_operator.plan.core.conditions import slots_served
 from redoubt_operator.plan.core.draft import SOON_S, Draft, target
 from redoubt_operator.plan.core.origin import REQUEST_LENGTH_MAX, pending_request
 from redoubt_operator.plan.core.view import ClusterView, Shard
+from redoubt_operator.plan.durability.reasons import Reason, reason_of
 from redoubt_operator.plan.failover.evidence import newest_copy, proof_of_master_death
 from redoubt_operator.plan.failover.switchover import ACCEPTED, DONE, FAILED, REFUSED
 
@@ -48,6 +51,19 @@ def waive_proof(view: ClusterView, shard: Shard, draft: Draft, why: str) -> bool
             because = f"Pod {server.pod.name} may lead shard {shard.index} without a proof, {why}."
             draft.do(AcceptDataLoss(target(server), because, shard.index))
     return True
+
+
+def waive_needless_proof(view: ClusterView, shard: Shard, draft: Draft) -> None:
+    """Waive the proof of a master without slots, if the other shards serve every slot and have granted none.
+
+    The server cannot tell that, because its predecessor may have taken slots.
+    """
+    masters = [one.master for one in view.shards if one.master is not None]
+    is_refused = shard.master is not None and reason_of(shard.master.status) is Reason.UNPROVEN
+    if not (is_refused and shard.is_empty and shard.is_complete and slots_served(view) == SLOTS):
+        return
+    if not any(one.status is None or one.status.exports for one in masters):
+        waive_proof(view, shard, draft, "because the shard has no slots")
 
 
 def _decide(view: ClusterView, request: str, draft: Draft) -> Row:

@@ -30,6 +30,7 @@ from redoubt_operator.plan.core.conditions import (
     RESTORING_S,
     previous_condition,
     slots_covered,
+    slots_in_doubt,
 )
 from redoubt_operator.plan.core.draft import Draft
 from redoubt_operator.plan.core.jobs import Phase
@@ -179,6 +180,9 @@ def _all_agree(view: ClusterView) -> Condition:
     down = [one.pod.name for one in serving if one.status is not None and not one.status.cluster_ok]
     if down:
         message = f"The cluster state is still fail on {named('Pod', sorted(down))}."
+        return Ready.CLUSTER_DOWN_SEEN(message)
+    if doubtful := slots_in_doubt(view):
+        message = f"{doubtful} slots answer CLUSTERDOWN until the target of their migration has a master."
         return Ready.CLUSTER_DOWN_SEEN(message)
     seen = [one for one in serving if not isinstance(one.nodes, Unknown)]
     ips = {one.node_id: one.pod.ip for one in serving}
