@@ -59,6 +59,17 @@ def is_superseded(site: Site, slots: SlotFollower) -> bool:
     return not slots.orphaned_by(replace(record, slots=0))
 
 
+def has_stranded_keys(site: Site) -> bool:
+    """Return whether this shard has missed a whole term, in which other shards got slots of its data.
+
+    Those shards may lack the writes here, and a writer deletes the keys of slots that it does not own.
+    """
+    record, term = site.record, site.term
+    if record is None or term is None or record.term.epoch >= term.epoch - 1:
+        return False
+    return site.has_keys and record.slots & ~site.topology.myself.slots != 0
+
+
 def drop_dataset(site: Site) -> None:
     """Delete the keys of a superseded shard, on its replicas too."""
     state, record = site.state, site.record

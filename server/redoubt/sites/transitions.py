@@ -255,6 +255,8 @@ class Transitions:
             return
         if not site.may_append() or not self.slots.take_missing(now_ms):
             return
+        if removed_shards.has_stranded_keys(site) and not self.upstream.keep_dataset(now_ms):
+            return
         awaited = ""
         if record is None and site.is_new and not site.has_keys:
             if not site.config.site_name or not self.probes.have_tried_all():

@@ -186,6 +186,10 @@ class Upstream(LinkOwner):
         self.safeguards.is_expendable = True
         self._retry_ms = self.state.now_ms
 
+    def keep_dataset(self, now_ms: int) -> bool:
+        """Advance the saving of a diverged file. Return whether keys may now be deleted."""
+        return self.safeguards.permits_attempt(now_ms) and self.safeguards.permit_discard(Verdict.UNKNOWN)
+
     # The handshake.
 
     def _dial(self, now_ms: int) -> None:
