@@ -189,7 +189,7 @@ class Group:
         if self.is_forcing():
             self._follow_promotion(self.promotions[-1])
         else:
-            self._withdraw_stale_requests()
+            self._withdraw_requests()
         if not self.is_forcing() or self.promotions[-1].is_decided:
             self._resync_on_request()
 
@@ -217,9 +217,14 @@ class Group:
         if len(terms) == 1 and not any(map(self._accepts_writes, self._hosts(self.standbys()))):
             promotion.ended_ms = self.world.now_ms
 
-    def _withdraw_stale_requests(self) -> None:
+    def _withdraw_requests(self) -> None:
+        """Withdraw a switchover that the operator ignores, or whose target first needs a resync."""
+        wanted = self.primary
+        is_refusing = wanted.cluster.condition("Stalled")["reason"] == "SiteDifferentData"
         for site in self.sites:
-            if site.cluster.condition("PrimarySiteApplied")["reason"] == "StaleRequest":
+            is_source = site is not wanted and site.name == wanted.status.get("primary")
+            is_ignored = site.cluster.condition("PrimarySiteApplied")["reason"] == "StaleRequest"
+            if is_ignored or (is_source and is_refusing):
                 self.name_primary(site)
 
     def _resync_on_request(self) -> None:
