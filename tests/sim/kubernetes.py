@@ -55,6 +55,7 @@ class Placed:
         self.container = Container()  # the real state, which `pod.container` reports late
         self.is_held = False
         self.is_gone = False
+        self.has_member_key = False
 
 
 class Kubernetes:

@@ -328,7 +328,10 @@ class Replication(ReplicationHook):
     # Roles.
 
     def become_replica(self, host: str, port: int, now_ms: int) -> None:
-        """Become a replica of host:port. Keep the replication ID and offset for a partial resync."""
+        """Become a replica of host:port. Keep the replication ID and offset for a partial resync.
+
+        With an empty host, the replica waits for its master's address.
+        """
         before = self.link
         if before is not None and before.host == host and before.port == port:
             return
@@ -338,7 +341,7 @@ class Replication(ReplicationHook):
         self.before_flush(now_ms)
         if before is not None:
             before.stop()
-            self.replica.is_expendable = True
+            self.replica.is_expendable |= before.host != ""
         else:
             self.is_synced = False
             self._undo_idle_promotion()
@@ -355,7 +358,7 @@ class Replication(ReplicationHook):
         self.link = MasterLink(self.replica, self.failover, host, port, now_ms)
         self.link.tick(now_ms)
         refresh_gates(self.master)
-        log.info("Now a replica of %s:%d", host, port)
+        log.info("Now a replica of %s", f"{host}:{port}" if host else "a master whose address is unknown")
 
     def reconnect(self) -> None:
         if self.link is not None:

@@ -250,7 +250,7 @@ class MasterLink(LinkOwner):
 
     def _dial(self) -> None:
         state = self.state
-        if self.stop_reason:
+        if self.stop_reason or not self.host:
             return
         if state.gates & GATE_LOADING:
             return  # the files may contain the replication ID and offset

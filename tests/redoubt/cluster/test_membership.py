@@ -84,6 +84,7 @@ def test_a_master_whose_address_is_not_known_is_followed_as_soon_as_it_speaks() 
     stage.talk(300)
     replication = stage.node.state.replication
     assert replication.master_address() == ("", 0)
+    assert replication.is_replica and not replication.is_synced  # Its data must not win an election.
     peer = stage.peers[master]
     peer.ip, peer.port, peer.bus_port = "10.0.0.2", 6379, 16379
     peer.say(peer.message(messages.PING))

@@ -68,10 +68,23 @@ class Leader(OperatorModel):
             self.resync_ms = LOOK_AGAIN_MS_MAX
         self._has_acted = False
         seen = yield from super()._look()
+        self._send_member_keys(seen)
         self._outages.update(seen, self.world.now_ms / 1000)
         refusals, self._api_refusals = tuple(self._api_refusals), []
         seen = replace(seen, api_refusals=refusals, admission=self._admission)
         return replace(seen, outages=self._outages.all(), status=self.outdated_status or seen.status)
+
+    def _send_member_keys(self, seen: Observation) -> None:
+        """Make each new Pod drop the addresses that no Pod has, as its first REDOUBT TRUST does."""
+        answering = {one.pod_uid for one in seen.members if not isinstance(one.status, Unknown)}
+        for placed in self.kubernetes.pods.values():
+            host = self.world.hosts.get(placed.address)
+            if placed.has_member_key or placed.pod.uid not in answering or host is None:
+                continue
+            if host.node is not None and not host.is_frozen:
+                placed.has_member_key = True
+                ips = {one.ip for one in seen.pods if one.ip}
+                host.node.state.cluster.membership.keep_addresses(ips, host.node.state.now_ms)
 
     def _plan(self, seen: Observation) -> do.Plan:
         wanted = plan(self.spec, seen, self.world.now_ms / 1000, self.origin)

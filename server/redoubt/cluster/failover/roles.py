@@ -69,5 +69,10 @@ class Roles:
         if myself.is_master:
             self.state.replication.become_master(self.state.now_ms)
             return
-        if master is not None and master.ip and (port := replication_port(self.state.config, master)):
+        if master is None:
+            return
+        if master.ip and (port := replication_port(self.state.config, master)):
             self.state.replication.become_replica(master.ip, port, self.state.now_ms)
+        elif not self.state.replication.is_replica:
+            # The address may be lost since before a restart. Data in a master's state would count as synced.
+            self.state.replication.become_replica("", 0, self.state.now_ms)
