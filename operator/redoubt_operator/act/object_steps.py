@@ -42,6 +42,7 @@ from redoubt_operator.model.observation import (
     Unknown,
 )
 from redoubt_operator.observe.ownership import as_foreign, is_own, is_own_volume
+from redoubt_operator.plan.rollout.quota_usage import fits_after_removal
 from redoubt_operator.plan.rollout.surge_capacity import QUOTA_EXCEEDED
 
 log = logging.getLogger(__name__)
@@ -79,7 +80,7 @@ async def delete_object(
 ) -> bool:
     """Delete the object that was observed. Return False if the object is already gone."""
     if isinstance(action, DeletePod) and action.replacement is not None:
-        await dry_run_pod(kube, action.replacement)
+        await dry_run_replacement(kube, action, action.replacement)
     match action:
         case DeletePod(uses_eviction=True):
             return await kube.evict(meta.namespace, action.pod, action.uid)
@@ -103,16 +104,25 @@ async def delete_object(
     assert_never(action)
 
 
-async def dry_run_pod(kube: Kube, manifest: Manifest) -> None:
-    """Raise ApiError if validation or an admission controller rejects the replacement of a Pod."""
+async def dry_run_replacement(kube: Kube, action: DeletePod, replacement: Manifest) -> None:
+    """Raise ApiError if the API server would reject the replacement even after the deletion."""
+    namespace = replacement["metadata"]["namespace"]
     try:
-        await kube.request(
-            "POST", PODS, manifest["metadata"]["namespace"], query=[("dryRun", "All")], body=manifest
-        )
+        await kube.request("POST", PODS, namespace, query=[("dryRun", "All")], body=replacement)
     except ApiError as error:
-        # The API server checks the quota and the name last. The old Pod frees both.
-        if not error.is_conflict and QUOTA_EXCEEDED not in error.api_message:
+        # The API server checks the quota and the name last. The old Pod frees the name and its own usage.
+        if error.is_conflict:
+            return
+        if QUOTA_EXCEEDED not in error.api_message:
             raise
+        if not action.is_spare and not await makes_room(kube, namespace, action.pod, error):
+            raise
+
+
+async def makes_room(kube: Kube, namespace: str, pod: str, error: ApiError) -> bool:
+    """Return False if a quota would still reject the new Pod after the removal of the existing `pod`."""
+    live = await kube.get(PODS, namespace, pod)
+    return live is None or fits_after_removal(error.api_message, live)
 
 
 async def resize_pod(kube: Kube, action: ResizePod, meta: ClusterMeta) -> None:

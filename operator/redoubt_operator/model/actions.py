@@ -109,7 +109,8 @@ class DeletePod:
 
     A `grace_period_s` of None uses the Pod's own grace period, and 0 forces the deletion. An eviction
     (`uses_eviction`) respects the shard's PodDisruptionBudget, so the operator and a node drain cannot remove
-    a shard's last members at the same time. The Pod stays if its `replacement` fails a dry run.
+    a shard's last members at the same time. The Pod stays if its `replacement` fails a dry run. A quota
+    need not have room for the replacement if the shard keeps all its replicas without the Pod (`is_spare`).
     """
 
     pod: str
@@ -120,6 +121,7 @@ class DeletePod:
     shard: int | None = None
     uses_eviction: bool = False
     replacement: Manifest | None = field(default=None, repr=False)
+    is_spare: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -65,6 +65,8 @@ class Prediction:
     """A Pod of the update or of an added member. Its name is free, so a dry run returns the admitted Pod."""
     new_claim: Manifest | None
     added_members: int
+    replaced_pod: str
+    """The name of a Pod that the update replaces, if there is an update."""
     claim_patches: tuple[PatchClaim, ...]
     judge_limit: Callable[[int | None], str]
     """Returns why the update would halt if its Pods were admitted with this memory limit, or ""."""
@@ -104,6 +106,7 @@ def predict(spec: ClusterSpec, origin: SpecOrigin, seen: Observation, now_s: flo
         new_pod=new_pod if outdated or added else None,
         new_claim=new_claim if needs_claim else None,
         added_members=added,
+        replaced_pod=outdated[0].pod.name if outdated else "",
         judge_limit=partial(_shortage, final, view, outdated),
         claim_patches=_claim_patches(planned, view),
     )

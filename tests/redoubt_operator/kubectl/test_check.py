@@ -5,10 +5,11 @@ import re
 
 import pytest
 
-from redoubt_operator.kubectl.check.admission import claim_usage, exceeded_quota, pod_usage
+from redoubt_operator.kubectl.check.admission import claim_usage, exceeded_quota
 from redoubt_operator.kubectl.check.remote_observer import _member
 from redoubt_operator.kubectl.check.risks import RISKS
 from redoubt_operator.model.observation import KnownNode, Pod
+from redoubt_operator.plan.rollout.quota_usage import pod_usage
 from tests.charts.installation import ROOT, resource
 from tests.redoubt_operator.kubectl_command import called
 

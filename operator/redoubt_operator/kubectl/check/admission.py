@@ -5,31 +5,36 @@ ResourceQuota answers for one object only, so the usage of several members is ad
 Source: Kubernetes documentation, "Resource Quotas".
 """
 
-from collections import defaultdict
 from decimal import Decimal
 
+from redoubt_operator.act.object_steps import makes_room
 from redoubt_operator.kube.client import Kube
 from redoubt_operator.kube.errors import ApiError
 from redoubt_operator.kube.resources import CLAIMS, PODS, QUOTAS, Json, Resource
 from redoubt_operator.model.names import CONTAINER
 from redoubt_operator.model.observation import Manifest
+from redoubt_operator.plan.core.messages import sentences
+from redoubt_operator.plan.owned.api_errors import hint_for
 from redoubt_operator.plan.prediction import Effect, Prediction
+from redoubt_operator.plan.rollout.quota_usage import Usage, amount_of, pod_usage
 from redoubt_operator.plan.rollout.surge_capacity import QUOTA_EXCEEDED
 from redoubt_operator.resource import quantity
-
-Usage = dict[str, Decimal]
 
 
 async def objection_to_members(kube: Kube, prediction: Prediction) -> tuple[Effect, str] | None:
     """Return how and why the new members would fail. Raises ApiError if one of them is rejected."""
     if prediction.new_pod is None:
         return None
+    namespace = prediction.new_pod["metadata"]["namespace"]
     try:
         pod = await _admitted(kube, PODS, prediction.new_pod)
     except ApiError as error:
         if prediction.added_members or QUOTA_EXCEEDED not in error.api_message:
             raise
-        return None  # A rolling update frees the quota of each Pod that it replaces.
+        if await makes_room(kube, namespace, prediction.replaced_pod, error):
+            return None
+        cause = f"Removing Pod {prediction.replaced_pod} frees too little quota: {error.api_message}"
+        return Effect.HALTED_UPDATE, sentences("The rolling update would halt", cause, hint_for(cause, ""))
     usage = pod_usage(pod)
     if prediction.new_claim is not None:
         usage |= claim_usage(await _admitted(kube, CLAIMS, prediction.new_claim))
@@ -37,27 +42,14 @@ async def objection_to_members(kube: Kube, prediction: Prediction) -> tuple[Effe
         return Effect.HALTED_UPDATE, halt
     if prediction.added_members < 2:
         return None
-    quotas = await kube.request("GET", QUOTAS, prediction.new_pod["metadata"]["namespace"])
+    quotas = await kube.request("GET", QUOTAS, namespace)
     shortage = exceeded_quota(quotas["items"], usage, prediction.added_members)
     return (Effect.REFUSAL, shortage) if shortage else None
 
 
-def pod_usage(pod: Json) -> Usage:
-    """Return what a Pod counts against a quota. Init containers that exit are left out."""
-    usage: Usage = defaultdict(Decimal, {"pods": Decimal(1), "count/pods": Decimal(1)})
-    sidecars = (
-        one for one in pod["spec"].get("initContainers") or () if one.get("restartPolicy") == "Always"
-    )
-    for container in (*pod["spec"]["containers"], *sidecars):
-        for kind in ("requests", "limits"):
-            for name, value in ((container.get("resources") or {}).get(kind) or {}).items():
-                usage[f"{kind}.{name}"] += _amount(value)
-    return {**usage, "cpu": usage["requests.cpu"], "memory": usage["requests.memory"]}
-
-
 def claim_usage(claim: Json) -> Usage:
     """Return what a claim counts against a quota, in total and for its StorageClass."""
-    size = _amount(claim["spec"]["resources"]["requests"]["storage"])
+    size = amount_of(claim["spec"]["resources"]["requests"]["storage"])
     usage = {"persistentvolumeclaims": Decimal(1), "requests.storage": size}
     prefix = f"{claim['spec'].get('storageClassName')}.storageclass.storage.k8s.io/"
     of_class = {prefix + name: amount for name, amount in usage.items()}
@@ -71,7 +63,7 @@ def exceeded_quota(quotas: list[Json], usage: Usage, count: int) -> str:
         is_scoped = quota["spec"].get("scopes") or quota["spec"].get("scopeSelector")
         for name, hard in () if is_scoped else (status.get("hard") or {}).items():
             used = (status.get("used") or {}).get(name, "0")
-            if usage.get(name) and _amount(used) + count * usage[name] > _amount(hard):
+            if usage.get(name) and amount_of(used) + count * usage[name] > amount_of(hard):
                 return (
                     f"ResourceQuota {quota['metadata']['name']} has no room for {count} more members: "
                     f"{name} is at {used} of {hard}. Raise the ResourceQuota."
@@ -87,7 +79,3 @@ async def _admitted(kube: Kube, resource: Resource, manifest: Manifest) -> Json:
 def _memory_limit_bytes(pod: Json) -> int | None:
     server = next(one for one in pod["spec"]["containers"] if one["name"] == CONTAINER)
     return quantity.bytes_of(((server.get("resources") or {}).get("limits") or {}).get("memory", ""))
-
-
-def _amount(text: str) -> Decimal:
-    return quantity.parse(text) or Decimal(0)

@@ -160,7 +160,8 @@ def _update_shard(
         if allows_eviction(spec, view, shard):
             if victim.pod.node not in starting and _is_replaceable(spec, view, victim, draft):
                 starting.add(victim.pod.node)
-                _remove(view, victim, draft, replacement_of(spec, view, victim))
+                is_spare = len(ready) > spec.replicas_per_shard
+                _remove(view, victim, draft, replacement_of(spec, view, victim), is_spare=is_spare)
         elif granted is not None:  # Complete an interrupted eviction, which the budget already counts.
             _remove(view, granted, draft)
         elif unready := [one for one in replicas if one.pod.is_sidecar_unready]:
@@ -240,7 +241,14 @@ def _wait_for_budget(view: ClusterView, shard: Shard, draft: Draft, now_s: float
         )
 
 
-def _remove(view: ClusterView, victim: Server, draft: Draft, replacement: Manifest | None = None) -> None:
+def _remove(
+    view: ClusterView,
+    victim: Server,
+    draft: Draft,
+    replacement: Manifest | None = None,
+    *,
+    is_spare: bool = False,
+) -> None:
     """Delete a member. A healthy member is evicted instead, and only if its `replacement` is admissible."""
     pod = victim.pod
     if pod.revision != view.revision:
@@ -263,7 +271,7 @@ def _remove(view: ClusterView, victim: Server, draft: Draft, replacement: Manife
             f"Replacing Pod {pod.name} because a Pod template newer than version {pod.template} is approved."
         )
     deletion = pod_deletion(victim, because, uses_eviction=replacement is not None)
-    draft.do(replace(deletion, replacement=replacement), WAITING_S)
+    draft.do(replace(deletion, replacement=replacement, is_spare=is_spare), WAITING_S)
     for refusal in view.seen.api_refusals:
         if refusal.subject == f"Pod {pod.name}" and SECOND_BUDGET not in refusal.text:
             evidence = f"Pod {pod.name} keeps running, because its replacement is rejected: {refusal.text}"

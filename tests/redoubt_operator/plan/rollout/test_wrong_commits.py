@@ -5,14 +5,15 @@ from dataclasses import replace
 
 import pytest
 
-from redoubt_operator.model.actions import DeletePod
-from redoubt_operator.model.observation import Unknown
+from redoubt_operator.model.actions import CreatePod, DeletePod
+from redoubt_operator.model.observation import ApiRefusal, Unknown
 from redoubt_operator.plan.owned.volumes import EXPANSION_S
 from redoubt_operator.plan.prediction import predict
+from redoubt_operator.plan.rollout.quota_usage import fits_after_removal, pod_usage
 from redoubt_operator.plan.tls.certificates import PROPAGATION_S
 from redoubt_operator.resource.maxmemory import MIB
 from tests.redoubt_operator.judge import Judge, keys_of
-from tests.redoubt_operator.world import SMALL
+from tests.redoubt_operator.world import SMALL, Refusal
 
 VOLUMES = {"size": "1Gi"}
 NO_CLASS = {"size": "1Gi", "className": "missing"}
@@ -256,6 +257,64 @@ def test_a_quota_that_stays_exceeded_is_reported(surge, wait_s):
     world.run(wait_s + 45)
     assert "exceeded quota" in world.stall() and "Raise the ResourceQuota" in world.stall()
     assert "spec.podTemplate" not in json.dumps(world.status["blockers"])
+
+
+class MemoryQuota(Namespace):
+    """A quota on `limits.memory` that also answers the dry run before an eviction."""
+
+    quota_mib = 10_000
+
+    def _ask_api(self, action):
+        new = action.manifest if isinstance(action, CreatePod) else getattr(action, "replacement", None)
+        if new is None:
+            return
+        name, requested = new["metadata"]["name"], int(pod_usage(new)["limits.memory"]) // MIB
+        sizes = {name: one.pod.memory_limit_bytes // MIB for name, one in self.hosts.items()}
+        if sum(sizes.values()) + requested <= self.quota_mib:
+            return
+        text = (
+            f'pods "{name}" is forbidden: exceeded quota: rq, requested: limits.memory={requested}Mi, '
+            f"used: limits.memory={sum(sizes.values())}Mi, limited: limits.memory={self.quota_mib}Mi"
+        )
+        if isinstance(action, DeletePod):
+            old = {"spec": {"containers": [limit(f"{sizes[name]}Mi")]}}
+            if action.is_spare or fits_after_removal(text, old):
+                return
+        self.api_refusals.append(ApiRefusal(f"Pod {name}", text, action.shard))
+        raise Refusal(text)
+
+
+def growing(quota_mib, surge):
+    """Start an update from two Pods of 256Mi to two Pods of 384Mi."""
+    world = MemoryQuota(update={"surge": surge}, **limit("256Mi"))
+    world.converge()
+    world.quota_mib = quota_mib
+    world.edit(podTemplate={"labels": {"team": "shop"}}, **limit("384Mi"))
+    return world
+
+
+@pytest.mark.parametrize("surge", [False, True])
+@pytest.mark.parametrize("remedy", ["revert", "raise"])
+def test_an_update_halts_with_its_replica_if_the_removal_frees_too_little_quota(surge, remedy):
+    world = growing(512, surge)
+    uids = world.uids()
+    world.run(50)
+    halt = next(one for one in world.status["blockers"] if one["reason"] == "RollHalted")
+    assert "keeps running" in halt["evidence"] and "Raise the ResourceQuota" in halt["hint"]
+    assert world.uids() == uids and world.condition("Ready") == "True"
+    if remedy == "revert":
+        world.edit(podTemplate={}, **limit("256Mi"))
+    else:
+        world.quota_mib = 768
+    world.run(40)
+    assert world.limits_mib() == {256 if remedy == "revert" else 384}
+    assert (world.condition("Reconciling"), world.condition("Stalled")) == ("False", "False")
+
+
+def test_a_spare_member_is_removed_although_its_replacement_exceeds_the_quota():
+    world = growing(256 + 256 + 384, surge=True)
+    world.run(80)
+    assert world.limits_mib() == {384} and world.condition("Reconciling") == "False"
 
 
 def test_a_quota_names_the_changed_size_among_the_fields_of_an_update():
