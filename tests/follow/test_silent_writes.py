@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from threading import Event
 from typing import Any
+from uuid import uuid4
 
 import pytest
 from hypothesis import Phase, given, settings
@@ -19,6 +20,7 @@ from redoubt.follow.ownership import origin_of
 from redoubt.follow.reader import Reader
 from redoubt.follow.replicators import ScanReplicator
 from redoubt.follow.silent_writes import ANY_KEY, EMPTIED, SilentWrites
+from redoubt.follow.source_masters import SourceMasters
 from redoubt.follow.values import difference
 from redoubt.follow.write_fence import WriteFence
 from redoubt.resp.replies import ErrorReply
@@ -177,7 +179,8 @@ def cut_over(source: ServerProcess, server: ServerProcess, **request: bool) -> d
     replicator.begin()
     while replicator.is_scanning:
         replicator.step()
-    cutover = Cutover(replicator, target, {"holdMs": 60_000, **request}, Evictions(), Event())
+    order = {"id": str(uuid4()), "holdMs": 60_000, **request}
+    cutover = Cutover(replicator, SourceMasters(sources), target, order, Evictions(), Event())
     while (outcome := cutover.step()) is None:
         replicator.step()
     cutover.close()

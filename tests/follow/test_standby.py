@@ -11,7 +11,8 @@ from urllib.request import ProxyHandler, build_opener
 import pytest
 
 from redoubt.data.key_slot import key_slot
-from redoubt.follow.follower import Follower, Settings
+from redoubt.follow.follower import Follower
+from redoubt.follow.settings import Settings
 from redoubt.follow.target_shards import FollowTarget, connect
 from redoubt.toolkit.options import ConnectionOptions
 from redoubt.toolkit.transfer.source import SourceTopology

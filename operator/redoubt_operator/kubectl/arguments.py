@@ -338,6 +338,8 @@ def _add_cutover(added: argparse.ArgumentParser) -> None:
     add("--skip-verify", dest="unchecked", action="store_true", help="do not compare the data")
     add("--unchecked", action="store_true", help=argparse.SUPPRESS)
     add("--repair", action="store_true", help="overwrite or delete keys that differ from the source")
+    about = "detached server of the source whose writes the cluster does not need. Can be repeated"
+    add("--ignore-master", action="append", default=[], metavar="HOST:PORT", help=about)
 
 
 def _add_promote(added: argparse.ArgumentParser) -> None:

@@ -113,6 +113,7 @@ def cutover_command(manifest: Json, options: argparse.Namespace) -> list[str]:
     words = ["--hold", str(options.hold)] if options.hold is not None else []
     words += ["--writers-stopped"] * options.writers_stopped + ["--source-lost"] * options.source_lost
     words += ["--unchecked"] * options.unchecked + ["--repair"] * options.repair
+    words += [f"--ignore-master={address}" for address in options.ignore_master]
     return [*_exec(manifest, "-i"), CUTOVER, "redoubt-follow", *words]
 
 

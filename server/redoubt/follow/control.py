@@ -5,6 +5,11 @@ client with the target's password can use the hash, so no other port is needed.
 
 Comparing all keys can take long. The requesting command renews the field `waiting` meanwhile, so that an
 interrupted command does not cause a cutover later.
+
+These fields outlive a killed process. Older releases neither read nor write them.
+
+- `servers` lists the source's servers that the migration has seen (`source_masters.py`).
+- `fence` and `verdict ID` record a cutover that has begun to close the source (`fence_record.py`).
 """
 
 from __future__ import annotations
@@ -16,17 +21,21 @@ from typing import Any, Final
 from redoubt.data.key_slot import key_slot
 from redoubt.follow.target_shards import FollowTarget, unavailable
 from redoubt.toolkit.nodes import ClusterError, Node
-from redoubt.toolkit.transfer.connections import TransferClient, new_connection
+from redoubt.toolkit.transfer.connections import TransferClient, info_fields, new_connection
 from redoubt.toolkit.transfer.errors import Reason, TransferError
 from redoubt.toolkit.transfer.follower_keys import CONTROL
 
 STATUS: Final = b"status"
 REQUEST: Final = b"order"
 WAITING: Final = b"waiting"
+SERVERS: Final = b"servers"
+FENCE: Final = b"fence"
+VERDICT: Final = b"verdict "
 FRESH_S_MAX: Final = 5.0
 """An older status was left by a process that no longer runs."""
 REQUEST_S_MAX: Final = 30.0
 """A request that was not renewed for this long is abandoned."""
+REPLICA_MS_MAX: Final = 1_000
 KEPT_S: Final = 3600
 """How long the last status can be read after the end."""
 
@@ -58,9 +67,7 @@ class ControlKey:
 
     def read(self) -> dict[str, Any]:
         """Return the last status, or an empty dict. Raises TransferError."""
-        text = self._execute("HGET", CONTROL, STATUS)
-        found: dict[str, Any] = json.loads(text) if text else {}
-        return found
+        return self._field(STATUS)
 
     def result_of(self, migration_id: str) -> dict[str, Any]:
         """Return the result of this migration's cutover, or an empty dict. Raises TransferError."""
@@ -73,8 +80,7 @@ class ControlKey:
 
     def peek_request(self) -> dict[str, Any] | None:
         """Return the current request, or None, and leave the field in place. Raises TransferError."""
-        text = self._execute("HGET", CONTROL, REQUEST)
-        found: dict[str, Any] = json.loads(text) if text else {}
+        found = self._field(REQUEST)
         return found if found and self.is_awaited(found) else None
 
     def take_request(self) -> dict[str, Any] | None:
@@ -91,17 +97,55 @@ class ControlKey:
 
     def is_awaited(self, request: dict[str, Any]) -> bool:
         """Return whether the requesting command still waits for the outcome. Raises TransferError."""
-        text = self._execute("HGET", CONTROL, WAITING)
-        waiting = json.loads(text) if text else {}
+        waiting = self._field(WAITING)
         at: float = waiting["at"] if waiting and waiting["id"] == request.get("id") else request["at"]
         return self._time_s() - at <= REQUEST_S_MAX
+
+    def source_servers(self, names: list[str]) -> dict[str, list[str]]:
+        """Return the stored servers of the source that has one of these names. Raises TransferError."""
+        found = self._field(SERVERS)
+        return {} if set(names).isdisjoint(found.get("names", ())) else dict(found["shards"])
+
+    def store_source_servers(self, names: list[str], shards: dict[str, list[str]]) -> None:
+        """Store the addresses of each source shard's servers. Raises TransferError."""
+        self._execute("HSET", CONTROL, SERVERS, json.dumps({"names": names, "shards": shards}))
+
+    def fence(self) -> dict[str, Any]:
+        """Return the record of the source's closed servers, or an empty dict. Raises TransferError."""
+        return self._field(FENCE)
+
+    def store_fence(self, record: dict[str, Any]) -> None:
+        """Replace that record. An empty dict removes the record. Raises TransferError."""
+        if record:
+            self._execute("HSET", CONTROL, FENCE, json.dumps(record))
+        else:
+            self._execute("HDEL", CONTROL, FENCE)
+
+    def propose_verdict(self, name: str, verdict: dict[str, Any]) -> dict[str, Any]:
+        """Store a cutover's verdict unless there is one. Return the stored verdict. Raises TransferError."""
+        self._execute("HSETNX", CONTROL, VERDICT + name.encode(), json.dumps(verdict))
+        return self._field(VERDICT + name.encode())
+
+    def store_verdict(self, request_id: str, verdict: dict[str, Any]) -> None:
+        """Replace a cutover's verdict. Raises TransferError."""
+        self._execute("HSET", CONTROL, VERDICT + request_id.encode(), json.dumps(verdict))
+
+    def wait_for_replica(self) -> None:
+        """Let the writes of this handle reach a replica. Raises TransferError."""
+        wait_for_replicas([self._node])
+
+    def _field(self, name: bytes) -> dict[str, Any]:
+        text = self._execute("HGET", CONTROL, name)
+        found: dict[str, Any] = json.loads(text) if text else {}
+        return found
 
     def _time_s(self) -> float:
         """Return the target's clock, which both processes share."""
         return float(self._execute("TIME")[0])
 
     def expire(self) -> None:
-        """Let the key expire after the final status. Raises TransferError."""
+        """Remove the fence's record after the final status, and let the key expire. Raises TransferError."""
+        self.store_fence({})
         self._execute("EXPIRE", CONTROL, KEPT_S)
 
     def _execute(self, *words: str | bytes | int) -> Any:
@@ -114,6 +158,16 @@ class ControlKey:
 def control_key_of(target: FollowTarget) -> ControlKey:
     """Return a target's control key, on a separate connection."""
     return ControlKey(new_connection(target.owner(key_slot(CONTROL)).node))
+
+
+def wait_for_replicas(masters: list[Node]) -> None:
+    """Give the writes on these connections time to reach one replica each. Raises TransferError."""
+    try:
+        for master in masters:
+            if int(info_fields(master, "replication").get("connected_slaves", "0")):
+                master.execute_checked("WAIT", 1, REPLICA_MS_MAX)
+    except ClusterError as error:
+        raise unavailable(error) from None
 
 
 def fresh_status(control_key: ControlKey) -> dict[str, Any]:

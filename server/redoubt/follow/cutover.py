@@ -4,7 +4,8 @@
                      -> close the source -> open the target
 
 The first step runs in the background of the main loop. If the pause takes too long, the data differs or a
-signal arrives, the source accepts writes again and following continues.
+signal arrives, the source accepts writes again and following continues. If the process is killed instead,
+the next process ends the cutover (`fence_record.py`).
 
 If the source is lost, the target opens with its current data.
 """
@@ -15,20 +16,23 @@ import heapq
 import threading
 import time
 from collections.abc import Iterator
+from contextlib import suppress
 from typing import Any, Final
 
 from redoubt.follow.checks import Evictions, check_target_slots
 from redoubt.follow.compare import NAMED_MAX, Comparison, Work
+from redoubt.follow.control import control_key_of, wait_for_replicas
+from redoubt.follow.fence_record import FenceRecord, Outcome
 from redoubt.follow.replicators import Replicator
+from redoubt.follow.source_masters import SourceMasters, require_joined
 from redoubt.follow.target_shards import FollowTarget, unavailable
 from redoubt.follow.write_fence import WriteFence, failed_over
 from redoubt.toolkit.connection import LinkError
 from redoubt.toolkit.nodes import ClusterError
-from redoubt.toolkit.transfer.connections import info_fields, transfer_error
+from redoubt.toolkit.transfer.connections import transfer_error
 from redoubt.toolkit.transfer.errors import Reason, TransferError
 
 PAUSE_TIMEOUT_MS: Final = 5_000
-REPLICA_MS_MAX: Final = 1_000
 # The share of the pause for applying and comparing the last writes. The rest is for opening the target.
 SHARE_FOR_LAST_WRITES: Final = 0.8
 COUNTS_MAX: Final = 3
@@ -36,9 +40,6 @@ COUNTS_MAX: Final = 3
 CATCH_UP_S_MAX: Final = 60.0
 """How long the comparison waits for a lagging target before the cutover fails."""
 WAIT_S: Final = 0.001
-
-Outcome = dict[str, Any]
-"""The result of a cutover. `reason` is empty if the target has taken over."""
 
 
 class ReplicatorFailed(Exception):
@@ -55,6 +56,7 @@ class Cutover:
     def __init__(
         self,
         replicator: Replicator,
+        masters: SourceMasters,
         target: FollowTarget,
         request: dict[str, Any],
         evictions: Evictions,
@@ -64,13 +66,17 @@ class Cutover:
         self.is_busy = True
         """False if the last step only waited for the replicator."""
         self._replicator = replicator
+        self._masters = masters
         self._target = target
+        self._control_key = control_key_of(target)
+        self._record = FenceRecord(self._control_key)
         self._evictions = evictions
         self._stopped = stopped
         self._pause_s = int(request.get("holdMs", PAUSE_TIMEOUT_MS)) / 1000
         self._closes = not request.get("writersStopped")
         self._compares = not request.get("unchecked")
         self._fences: list[WriteFence] = []
+        self._unreachable: list[str] = []
         self._comparison = Comparison(replicator, target, bool(request.get("repair")))
         self._results: dict[str, Any] = {}
         self._busy_s = time.monotonic()
@@ -95,7 +101,7 @@ class Cutover:
                 )
                 raise TransferError(Reason.TOO_FAR_BEHIND, text)
         except StopIteration:
-            return {"id": self.request.get("id", ""), "reason": "", "message": "", **self._results}
+            return self._success()
         except ReplicatorFailed as failed:
             raise failed.error from None
         except (TransferError, ClusterError, LinkError) as error:
@@ -112,8 +118,12 @@ class Cutover:
     def close(self) -> None:
         """Release the connections."""
         self._comparison.close()
+        self._control_key.disconnect()
         for fence in self._fences:
             fence.node.client.close()
+
+    def _success(self) -> Outcome:
+        return {"id": self.request.get("id", ""), "reason": "", "message": "", **self._results}
 
     def _run(self) -> Iterator[bool]:
         self._connect_fences()  # fails before the long comparison if the source cannot be closed
@@ -132,16 +142,37 @@ class Cutover:
     def _connect_fences(self) -> None:
         for fence in self._fences:
             fence.node.client.close()
-        self._fences = (
-            [WriteFence(source_shard.find()) for source_shard in self._replicator.source_shards]
-            if self._closes
-            else []
-        )
+        shards = self._replicator.source_shards if self._closes else []
+        self._fences = [WriteFence(source_shard.find(), self._record.add) for source_shard in shards]
         for fence in self._fences:
             fence.check()
+        self._unreachable = []  # Only the check in the write pause does not wait for these servers again.
+        self._check_masters()
+
+    def _check_masters(self) -> None:
+        """Raise TransferError unless the fenced servers are the only masters, and the target follows them."""
+        # `find` raises SlotsMove if the source was resharded.
+        masters = [source_shard.find() for source_shard in self._replicator.source_shards]
+        try:
+            for number, (fence, master) in enumerate(zip(self._fences, masters, strict=False)):
+                fence.check_role()
+                if fence.node.address != master.address:
+                    raise failed_over(f"{master.address} has replaced {fence.node.address}")
+                # The same address can lead to another server by now, as with a Service or a virtual IP.
+                require_joined(self._replicator, number, fence.node)
+            skipped = [*self.request.get("ignoredMasters", ()), *self._unreachable]
+            self._unreachable += self._masters.check(self._replicator, masters, skipped)
+        finally:
+            for master in masters:
+                master.client.close()
 
     def _switch(self, fences: list[WriteFence]) -> None:
-        """Run the write pause. The source accepts writes again after any failure."""
+        """Run the write pause. After a failure, the source reopens unless the target may be open."""
+        self._record.begin(self.request.get("id", ""))
+        for fence in fences:
+            fence.record()
+        if fences:
+            self._control_key.wait_for_replica()
         began_s = time.monotonic()
         try:
             for fence in fences:
@@ -151,21 +182,28 @@ class Cutover:
                 fence.seal()
             # Close the replicas before the last check of the roles, so that no failover opens the source.
             errors = [error for fence in fences for error in fence.seal_replicas(set())]
+            if errors:
+                self._results["unclosedReplicas"] = {"count": len(errors), "firstError": errors[0]}
             # The pause may have ended before the source was closed, and let more writes in.
             deadline_s = time.monotonic() + self._pause_s
             self._drive(self._comparison.catch_up(), deadline_s)
             if self._compares and not self._comparison.is_current:
                 self._finish(deadline_s)
-            self._open()
+            self._open(began_s)
         except BaseException:
-            for fence in fences:
-                fence.open()
+            self._reopen()
             raise
         self._results["heldMs"] = round((time.monotonic() - began_s) * 1000)
         for fence in fences:
             fence.disconnect_clients()
-        if errors:
-            self._results["unclosedReplicas"] = {"count": len(errors), "firstError": errors[0]}
+
+    def _reopen(self) -> None:
+        with suppress(TransferError):  # The main loop tries again.
+            if self._record.has_outcome and not self._record.withdraw():
+                return
+            for fence in self._fences:
+                fence.open()
+            self._record.reopen(self._masters.sources)
 
     def _finish(self, deadline_s: float) -> None:
         """Apply and compare the last writes."""
@@ -221,16 +259,17 @@ class Cutover:
             text = f"the last writes were not applied and compared within {self._pause_s:g} s. {advice}"
             raise TransferError(Reason.TOO_FAR_BEHIND, text)
 
-    def _open(self) -> None:
-        # `find` raises SlotsMove if the source was resharded during the pause.
-        masters = [source_shard.find().address for source_shard in self._replicator.source_shards]
-        for fence, master in zip(self._fences, masters, strict=False):
-            fence.check_role()
-            if fence.node.address != master:
-                raise failed_over(f"{master} has replaced {fence.node.address}")
+    def _open(self, began_s: float) -> None:
+        self._check_masters()
+        if self._unreachable:
+            self._results["unreachableSources"] = self._unreachable
         check_target_slots(self._target)
         self._evictions.check(self._target)
         self._target.commit(everywhere=True)  # a target that is out of memory refuses this
+        wait_for_replicas([shard.node for shard in self._target.shards])
+        if self._fences:
+            self._results["heldMs"] = round((time.monotonic() - began_s) * 1000)
+            self._record.decide(self._success(), self._target)
         open_target(self._target)
 
 
@@ -245,6 +284,7 @@ def open_without_source(
     """Open the target with the writes that have arrived from a lost source. Raises TransferError."""
     stale = 0 if replicator is None else replicator.drain()
     is_mixed = any(shard.earlier_replids is not None for shard in target.shards)
+    wait_for_replicas([shard.node for shard in target.shards])
     open_target(target)
     results: Outcome = {"heldMs": 0, "verifiedKeys": None, "staleKeys": stale, "mixedCopy": is_mixed}
     if target.may_have_dropped_keys():
@@ -257,14 +297,8 @@ def open_without_source(
 
 
 def open_target(target: FollowTarget) -> None:
-    """Wait for the target's replicas, delete the progress keys and leave `import-mode`.
-
-    Raises TransferError.
-    """
+    """Delete the progress keys and leave `import-mode`. Raises TransferError."""
     try:
-        for shard in target.shards:
-            if int(info_fields(shard.node, "replication").get("connected_slaves", "0")):
-                shard.node.execute_checked("WAIT", 1, REPLICA_MS_MAX)
         target.delete_keys({*target.marked_keys(), *(shard.progress_key for shard in target.shards)})
         target.release_members()
     except ClusterError as error:

@@ -17,7 +17,6 @@ import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
-from dataclasses import dataclass
 from typing import Any, Final
 
 from redoubt.follow import ownership, target_shards
@@ -37,19 +36,21 @@ from redoubt.follow.libraries import copy_libraries
 from redoubt.follow.refresh import Refresh
 from redoubt.follow.replicators import Replicator, ScanReplicator, StreamReplicator
 from redoubt.follow.requests import Requests
+from redoubt.follow.settings import Settings
+from redoubt.follow.source_masters import SourceMasters
 from redoubt.follow.status import STATUS_S, StatusBoard
 from redoubt.follow.streams import Stream
 from redoubt.follow.target_replicas import TargetReplicas
 from redoubt.follow.target_shards import FollowTarget
+from redoubt.follow.timers import Timers
 from redoubt.follow.transactions import Unsupported
 from redoubt.toolkit.connection import LinkError
-from redoubt.toolkit.nodes import ClusterError, SlotRange
-from redoubt.toolkit.options import ConnectionOptions
+from redoubt.toolkit.nodes import ClusterError
 from redoubt.toolkit.transfer.connections import transfer_error
 from redoubt.toolkit.transfer.errors import TEMPORARY_REASONS, Reason, TargetIsReplica, TransferError
 from redoubt.toolkit.transfer.progress import Progress
 from redoubt.toolkit.transfer.replication_link import ReplicationLink, StreamPosition
-from redoubt.toolkit.transfer.source import SourceShard, SourceTopology
+from redoubt.toolkit.transfer.source import SourceShard
 
 IDLE_S: Final = 0.003
 PROGRESS_S: Final = 1.0
@@ -57,44 +58,16 @@ INDEXES_S: Final = 1.0
 LAYOUT_S: Final = 2.0
 MEMBERS_S: Final = 2.0
 RETRY_S: Final = 1.0
+REOPEN_S: Final = 5.0
+"""Each attempt to reopen an unreachable server of the source holds up the main loop for a second."""
+END_ATTEMPTS: Final = 5
+"""The control key can move before its last status. Without a TTL, it marks the migration as unfinished."""
 FAILURES_MAX: Final = 2
 """After this many failed attempts, a cutover request is refused instead of kept waiting."""
 REFUSALS_MAX: Final = 3
 """The process exits when the target refuses data more often than this."""
 REFUSALS_FORGOTTEN_S: Final = 60.0
 """Following for this long resets the count of refusals."""
-
-
-@dataclass(frozen=True, slots=True)
-class Settings:
-    """The options of `redoubt-follow start`."""
-
-    sources: SourceTopology
-    target: list[str]
-    """The addresses of some members."""
-    options: ConnectionOptions
-    """The target's credentials and TLS options."""
-    databases: frozenset[int] | None = None
-    """The databases to follow. None stands for all."""
-    replaces: bool = False
-    directory: str | None = None
-    migration_id: str = ""
-    """Identifies the processes that run the same migration, one after another."""
-
-
-class Timers:
-    """Timers for periodic work."""
-
-    def __init__(self) -> None:
-        self._next_s: dict[str, float] = {}
-
-    def now(self, name: str, period_s: float) -> bool:
-        """Return whether the work is due. If so, restart its timer."""
-        now_s = time.monotonic()
-        if now_s < self._next_s.get(name, 0.0):
-            return False
-        self._next_s[name] = now_s + period_s
-        return True
 
 
 class NoReplication(TransferError):
@@ -137,7 +110,8 @@ class Follower:
         self._method = "history"
         self._keeps_expired = True
         self._evictions = Evictions()
-        self._requests = Requests(self._evictions, self.stopped)
+        self._masters = SourceMasters(settings.sources)
+        self._requests = Requests(self._masters, self._evictions, self.stopped)
 
     def run(self) -> dict[str, Any]:
         """Follow until the cutover or `stopped`. Return the last status. Raises TransferError."""
@@ -193,8 +167,11 @@ class Follower:
             self.log_line(problem)
         self._problem = problem
 
+    def _connect(self) -> FollowTarget:
+        return target_shards.connect(self.settings.options, [*self._members, *self.settings.target])
+
     def _attempt(self) -> dict[str, Any]:
-        target = target_shards.connect(self.settings.options, [*self._members, *self.settings.target])
+        target = self._connect()
         target.databases = self.settings.databases
         control_key = control_key_of(target)
         try:
@@ -202,7 +179,9 @@ class Follower:
                 self.log_line("an earlier process has already completed the cutover of this migration")
                 control_key.expire()  # That process may have been killed before this step.
                 return result
-            self.board.may_write = target.has_progress()
+            has_fence = bool(control_key.fence())
+            self._has_found_copy |= has_fence
+            self.board.may_write = has_fence or target.has_progress()
             if self._was_released is None:
                 self._foreign_keys = "" if self.settings.replaces else ownership.foreign_keys(target)
                 self._was_released = target.is_released()
@@ -221,13 +200,19 @@ class Follower:
             target.close()
 
     def _replicate(self, target: FollowTarget, control_key: ControlKey) -> dict[str, Any]:
+        self._requests.settle(control_key, target)
+        if self._requests.is_done:
+            self.log_line("completing the cutover that an earlier process has begun")
+            return self._end(control_key)
         if self._has_begun:
             self._evictions.check(target)
         if target.has_all_keys() and self._wait_for_source(target, control_key):
             return self._end(control_key)
         check_target_slots(target)
-        self._source_shards = source_shards = self.settings.sources.source_shards()
+        layout = self.settings.sources.layout()
+        self._source_shards = source_shards = self.settings.sources.shards_of(layout)
         self._check_origin(target, source_shards)
+        self._masters.watch(layout)  # A replica may be promoted during the full sync.
         self._must_copy = self._must_copy or target.may_have_dropped_keys()
         if self._has_binary_json:
             return self._follow_by_scanning(target, source_shards, control_key)
@@ -480,7 +465,6 @@ class Follower:
     ) -> dict[str, Any]:
         """Apply writes and serve cutover requests. Return the last status. Raises TransferError."""
         timers, requests = Timers(), self._requests
-        known = {source_shard.slots for source_shard in replicator.source_shards}
         self._failures, self._problem, self._reason = 0, "", ""
         timers.now("refusals", REFUSALS_FORGOTTEN_S)
         while not self.stopped.is_set():
@@ -493,6 +477,10 @@ class Follower:
                 _save_progress(replicator, target)
             if timers.now("indexes", INDEXES_S):
                 self._copy_indexes(replicator.indexes)
+            if timers.now("layout", LAYOUT_S):
+                self._watch_source(control_key, replicator)
+            if timers.now("reopen", REOPEN_S):
+                requests.settle(control_key, target)
             if timers.now("status", STATUS_S):
                 self._report_lag(replicator, target)
                 self.board.write(control_key)
@@ -500,8 +488,6 @@ class Follower:
             is_busy = requests.step() or is_busy
             if requests.is_done:
                 return self._end(control_key)
-            if timers.now("layout", LAYOUT_S) and self._layout() not in (None, known):
-                raise FullSyncNeeded("the source has been resharded")
             if timers.now("refusals", REFUSALS_FORGOTTEN_S):
                 self._refusal_count = 0
             if not is_busy:
@@ -537,11 +523,19 @@ class Follower:
         self.board.update("Done")  # The status thread writes nothing more.
         if (importing := self._replicas.release()) and self._requests.last is not None:
             self._requests.last = {**self._requests.last, "importingReplicas": importing}
-        try:
-            self.board.write(control_key)
-            control_key.expire()
-        except TransferError as error:
-            self.log_line(f"the cutover is complete, but the status could not be written: {error}")
+        for attempt in range(END_ATTEMPTS):
+            try:
+                if attempt:
+                    with closing(self._connect()) as target:
+                        control_key = control_key_of(target)
+                self.board.write(control_key)
+                control_key.expire()
+                break
+            except (TransferError, ClusterError, LinkError) as error:
+                self.log_line(f"the cutover is complete, but the status could not be written: {error}")
+                self.stopped.wait(RETRY_S)
+            finally:
+                control_key.disconnect()
         return self.board.read()
 
     def _unapplied_writes(self, target: FollowTarget) -> Replicator | None:
@@ -557,12 +551,15 @@ class Follower:
             return None
         return None if streams is None else StreamReplicator(Applier(target, streams, self._refusals))
 
-    def _layout(self) -> set[tuple[SlotRange, ...]] | None:
-        """Return the slots of each source master, or None if the source is unreachable."""
+    def _watch_source(self, control_key: ControlKey, replicator: Replicator) -> None:
         try:
-            return set(self.settings.sources.layout())
+            layout = self.settings.sources.layout()
         except TransferError:
-            return None
+            return  # The replicator reports an unreachable source.
+        if set(layout) != {source_shard.slots for source_shard in replicator.source_shards}:
+            raise FullSyncNeeded("the source has been resharded")
+        self._masters.watch(layout, replicator)
+        self._masters.store(control_key)
 
     # The status.
 
@@ -578,6 +575,7 @@ class Follower:
             "uncopiedIndexes": self._uncopied_indexes,
             "comparing": self._requests.progress(),
             "cutover": self._requests.last,
+            "closedSources": self._requests.closed_sources,
             "targets": self._members or self.settings.target,
         }
 

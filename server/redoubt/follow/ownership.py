@@ -282,7 +282,11 @@ def _rewound_replid(source: Reader, target: FollowTarget) -> str:
 
 
 def _replids_of(source: Reader) -> set[str]:
-    fields = source.info("replication")
+    return replids_in(source.info("replication"))
+
+
+def replids_in(fields: dict[str, str]) -> set[str]:
+    """Return the replication IDs in the fields of INFO replication."""
     # A server that has had only one replication ID reports zeros as the second ID.
     replids = {fields.get(name, "") for name in ("master_replid", "master_replid2")}
     return {replid for replid in replids if replid.strip("0")}

@@ -22,8 +22,10 @@ from uuid import uuid4
 from redoubt.follow import target_shards
 from redoubt.follow.control import ControlKey, control_key_of, fresh_status
 from redoubt.follow.cutover import PAUSE_TIMEOUT_MS
-from redoubt.follow.follower import Follower, Settings, Timers
+from redoubt.follow.follower import Follower
 from redoubt.follow.health import LAG_S_MAX, age_of, check_health
+from redoubt.follow.settings import Settings
+from redoubt.follow.timers import Timers
 from redoubt.toolkit.transfer.errors import (
     EXIT_CODES,
     EXIT_TEMPORARY,
@@ -94,6 +96,14 @@ def _status(args: argparse.Namespace, environment: Mapping[str, str]) -> Outcome
 
 def _cutover(args: argparse.Namespace, environment: Mapping[str, str]) -> Outcome:
     control_key = control_key_of(target_shards.connect(login_of(args, environment), args.target.split(",")))
+    try:
+        outcome = _request_cutover(control_key, args)
+    except TransferError as error:
+        raise TransferError(error.reason, f"{error}{_fence_warning(control_key)}") from None
+    return outcome, cutover_text(args.target, outcome)
+
+
+def _request_cutover(control_key: ControlKey, args: argparse.Namespace) -> dict[str, Any]:
     if not args.source_lost:  # the status may be old while the source is unreachable
         fresh_status(control_key)
     request_id = str(uuid4())
@@ -104,6 +114,7 @@ def _cutover(args: argparse.Namespace, environment: Mapping[str, str]) -> Outcom
         "sourceLost": args.source_lost,
         "unchecked": args.skip_verify,
         "repair": args.repair,
+        "ignoredMasters": args.ignore_master,
     }
     interrupted = threading.Event()
     _on_signals(interrupted)
@@ -111,7 +122,22 @@ def _cutover(args: argparse.Namespace, environment: Mapping[str, str]) -> Outcom
     outcome = _await_outcome(control_key, request_id, args.pause_timeout, interrupted, args.source_lost)
     if outcome["reason"]:
         raise TransferError(Reason(outcome["reason"]), f"the cutover failed: {outcome['message']}")
-    return outcome, cutover_text(args.target, outcome)
+    return outcome
+
+
+def _fence_warning(control_key: ControlKey) -> str:
+    """Return the sentences that follow an error if the cutover may have left the source closed."""
+    try:
+        servers = ", ".join(control_key.fence().get("servers", ()))
+    except TransferError:
+        servers = "the target does not answer"
+    if not servers:
+        return ""
+    return (
+        f". The source may be closed for writes ({servers}). `redoubt-follow start` reopens the source or "
+        "completes the cutover as soon as it runs and reaches both sides. To abandon the migration instead, "
+        "stop `start`, and run `CONFIG SET min-replicas-to-write 0` on the source's masters and replicas"
+    )
 
 
 def _await_outcome(
@@ -201,6 +227,9 @@ def cutover_text(target: str, outcome: Mapping[str, Any]) -> str:
             f"Could not close {unclosed['count']} of the source's replicas ({unclosed['firstError']})"
         )
         words.append("Shut down the source now, because a failover would reopen the source for writes")
+    if unreachable := outcome.get("unreachableSources"):
+        words.append(f"Could not reach the source's servers {', '.join(unreachable)}")
+        words.append("If one of them was promoted to master, the target lacks its writes")
     return ". ".join(words) + "."
 
 
@@ -230,6 +259,8 @@ def status_text(status: Mapping[str, Any]) -> str:
         )
     if status.get("comparing"):
         words.append(f"{status['comparing']['comparedKeys']} keys compared for the cutover")
+    if status.get("closedSources"):
+        words.append(f"a cutover may have left {' and '.join(status['closedSources'])} closed for writes")
     if status.get("trouble"):
         words.append(status["trouble"])
     if (status.get("cutover") or {}).get("reason"):
@@ -303,6 +334,8 @@ def _parser() -> argparse.ArgumentParser:
     cutover.add_argument(
         "--repair", action="store_true", help="overwrite or delete target keys that differ from the source"
     )
+    about = "detached server of the source whose writes the target does not need. Can be repeated"
+    cutover.add_argument("--ignore-master", action="append", default=[], metavar="HOST:PORT", help=about)
     return parser
 
 

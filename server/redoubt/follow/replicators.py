@@ -18,8 +18,10 @@ from redoubt.follow.full_sync import raise_failure
 from redoubt.follow.indexes import IndexCopier
 from redoubt.follow.key_scanner import KeyScanner
 from redoubt.follow.libraries import Libraries, copy_libraries, libraries_of
+from redoubt.follow.ownership import check_same_master
 from redoubt.follow.reader import Reader
 from redoubt.follow.target_shards import FollowTarget
+from redoubt.toolkit.nodes import Node
 from redoubt.toolkit.transfer.errors import TransferError
 from redoubt.toolkit.transfer.source import SourceShard
 
@@ -46,6 +48,10 @@ class Replicator(Protocol):
 
     def check(self, has_writers: bool) -> None:
         """Make sure that the source still reports every write, if clients may write."""
+        ...
+
+    def join(self, number: int, master: Node) -> bool:
+        """Return whether the writes of a source shard come from this master. If not, start to move there."""
         ...
 
     def position(self) -> list[int]:
@@ -80,6 +86,7 @@ class StreamReplicator:
         self._sources = [Reader(source_shard.find) for source_shard in self.source_shards]
         self._sightings: list[deque[tuple[int, float]]] = [deque() for _ in self._sources]
         """For each source shard, the offsets that the target lacks, and when the source had them."""
+        self._master_ids = [stream.link.replid for stream in applier.streams]
 
     def step(self) -> bool:
         for stream in self._applier.streams:
@@ -93,6 +100,19 @@ class StreamReplicator:
 
     def check(self, has_writers: bool) -> None:
         """The replication stream has every write."""
+
+    def join(self, number: int, master: Node) -> bool:
+        stream, source = self._applier.streams[number], Reader(lambda: master)
+        # Before Redis 4, the run ID names the replication stream.
+        replid = source.info("replication").get("master_replid") or source.info("server").get("run_id")
+        if replid and replid != self._master_ids[number]:
+            self._master_ids[number] = replid
+            self._sources[number].close()
+            stream.reader.close()
+        is_joined = replid == stream.link.replid if replid else master.address == stream.link.address
+        if not is_joined and not stream.link.problem:  # A link with a problem is already reconnecting.
+            stream.link.reconnect()
+        return is_joined
 
     def position(self) -> list[int]:
         return [_offset(source) for source in self._sources]
@@ -185,6 +205,10 @@ class ScanReplicator:
     def check(self, has_writers: bool) -> None:
         for one in self._scanners:
             one.check(has_writers)
+
+    def join(self, number: int, master: Node) -> bool:
+        check_same_master(Reader(lambda: master), self._target)  # The next attempt scans the new master.
+        return True
 
     def position(self) -> list[int]:
         position = self._poll(includes_sweeps=True)

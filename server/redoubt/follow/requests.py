@@ -12,8 +12,10 @@ from typing import Any, Final
 
 from redoubt.follow.checks import Evictions
 from redoubt.follow.control import ControlKey
-from redoubt.follow.cutover import Cutover, Outcome, failure, open_without_source
+from redoubt.follow.cutover import Cutover, failure, open_target, open_without_source
+from redoubt.follow.fence_record import FenceRecord, Outcome
 from redoubt.follow.replicators import Replicator
+from redoubt.follow.source_masters import SourceMasters
 from redoubt.follow.target_shards import FollowTarget
 from redoubt.toolkit.transfer.errors import Reason
 
@@ -24,12 +26,15 @@ SLICE_S_MAX: Final = 0.5
 class Requests:
     """At most one cutover runs at a time. A new request replaces the running cutover."""
 
-    def __init__(self, evictions: Evictions, stopped: threading.Event) -> None:
+    def __init__(self, masters: SourceMasters, evictions: Evictions, stopped: threading.Event) -> None:
+        self._masters = masters
         self._evictions = evictions
         self._stopped = stopped
         self._running: Cutover | None = None
         self._stepped_s = 0.0
         self.last: Outcome | None = None
+        self.closed_sources: list[str] = []
+        """The servers of the source that a failed cutover may have left closed."""
 
     @property
     def is_done(self) -> bool:
@@ -53,7 +58,28 @@ class Requests:
             self._evictions.check(target)
             self.last = open_without_source(replicator, target, request)
         else:
-            self._running = Cutover(replicator, target, request, self._evictions, self._stopped)
+            self._running = Cutover(
+                replicator, self._masters, target, request, self._evictions, self._stopped
+            )
+
+    def settle(self, control_key: ControlKey, target: FollowTarget) -> None:
+        """End a cutover that has left the source closed. Raises TransferError and ClusterError."""
+        if self._running is not None:
+            return
+        record, sources = FenceRecord(control_key), self._masters.sources
+        self.closed_sources = list(record.servers)
+        if not record.servers:
+            return
+        if self.last is not None and self.last["id"] == record.request_id and record.withdraw():
+            record.reopen(sources)
+        elif outcome := record.settle(sources, target):
+            open_target(target)
+            self.last, self.closed_sources = outcome, []
+            return
+        elif self.last is None:
+            text = "`redoubt-follow start` ended during the cutover. Run the cutover again"
+            self.last = failure({"id": record.request_id}, Reason.NOT_RUNNING, text)
+        self.closed_sources = list(record.servers)
 
     def step(self) -> bool:
         """Advance the running cutover. Return whether there was work. Raises TransferError."""

@@ -8,11 +8,13 @@ Direct and chained replicas get the same setting, so that a failover does not re
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextlib import closing, suppress
 from typing import Any, Final
 
 from redoubt.resp.replies import ErrorReply
 from redoubt.toolkit.nodes import ClusterError, Node
+from redoubt.toolkit.options import ConnectionOptions
 from redoubt.toolkit.transfer.connections import (
     info_fields,
     node_at,
@@ -37,13 +39,17 @@ OPEN_ATTEMPTS: Final = 2
 REPLICA_TIMEOUT_S: Final = 1.0
 """Applications wait for the end of the cutover, so an unreachable replica must not hold it up."""
 
+Directives = dict[str, str]
+
 
 class WriteFence:
     """Blocks and unblocks the writes of one source master."""
 
-    def __init__(self, node: Node) -> None:
+    def __init__(self, node: Node, record: Callable[[str, Directives], None] = lambda *_: None) -> None:
+        """`record` stores a server's address and directives before the fence changes them."""
         self.node = node
-        self._before: dict[str, str] = {}
+        self._record = record
+        self._before: Directives = {}
         """The previous values of the directives that close the source."""
         self._is_paused = False
         self._replicas: list[WriteFence] = []
@@ -79,8 +85,21 @@ class WriteFence:
     def seal(self) -> None:
         """Refuse writes from now on. Raises TransferError."""
         if not self._before:
-            self._before = self._directives()
+            self._before = self.record()
             self._execute(dict(zip(self._before, (UNREACHABLE_REPLICA_COUNT, LAG_S), strict=True)))
+
+    def record(self) -> Directives:
+        """Store and return the current directives. Raises TransferError and ClusterError."""
+        directives = self._directives()
+        self._record(self.node.address, directives)
+        return directives
+
+    def is_sealed(self) -> bool:
+        """Return whether a fence has closed the server. Raises TransferError."""
+        try:
+            return UNREACHABLE_REPLICA_COUNT in self._directives().values()
+        except ClusterError as error:
+            raise transfer_error(error, Reason.SOURCE_UNAVAILABLE) from None
 
     def disconnect_clients(self) -> None:
         """Disconnect the clients, which drops their paused commands. Never raises."""
@@ -117,7 +136,7 @@ class WriteFence:
         ours, theirs = (info_fields(one, "replication").get("master_replid") for one in (self.node, replica))
         if ours is None or ours != theirs:
             raise ClusterError(f"{replica.address} does not report the replication ID of {self.node.address}")
-        fence = WriteFence(replica)
+        fence = WriteFence(replica, self._record)
         self._replicas.append(fence)
         fence.seal()
         return fence.seal_replicas(visited)
@@ -161,6 +180,18 @@ class WriteFence:
             f"{self.node.address} cannot be closed for writes ({why.strip()}). Stop all clients that write "
             "to the source, then run the cutover with --writers-stopped",
         )
+
+
+def reopen(options: ConnectionOptions, address: str, before: Directives) -> bool:
+    """Restore a server's directives if the server is still closed. Return whether the server is open."""
+    with suppress(ClusterError, TransferError):
+        node = node_at(options, address, Reason.SOURCE_UNAVAILABLE, REPLICA_TIMEOUT_S)
+        with closing(node.client):
+            if WriteFence(node).is_sealed():
+                for name, value in reversed(before.items()):  # The count goes last, as it marks the fence.
+                    node.execute_checked("CONFIG", "SET", name, value)
+            return True
+    return False
 
 
 def failed_over(evidence: str) -> TransferError:

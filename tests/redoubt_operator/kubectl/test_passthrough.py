@@ -70,6 +70,8 @@ def test_cutover_is_ordered_beside_a_member_of_a_cluster_that_follows(
     assert words[-4:] == ["redoubt-follow", "--hold", "2.0", "--repair"]
     assert command(api, tmp_path, capsys, "cutover", "cache", "--skip-verify").status == 0
     assert called[-1][-2:] == ["redoubt-follow", "--unchecked"]
+    assert command(api, tmp_path, capsys, "cutover", "cache", "--ignore-master", "old:6380").status == 0
+    assert called[-1][-2:] == ["redoubt-follow", "--ignore-master=old:6380"]
 
 
 def test_connect_needs_a_serving_master(

@@ -73,7 +73,7 @@ class SourceTopology:
         if set(layout) != {one.slots for one in source_shards}:
             raise TransferError(Reason.SLOTS_MOVE, "the source has been resharded")
         for address in layout.values() if len(layout) > 1 else ():
-            node = self._node(address, Reason.SOURCE_UNAVAILABLE)
+            node = self.node(address)
             try:
                 node.refresh()
             except ClusterError as error:
@@ -85,13 +85,17 @@ class SourceTopology:
 
     def source_shards(self) -> list[SourceShard]:
         """List the shards of the source. Raises TransferError."""
-        return [SourceShard(slots, partial(self._master, slots)) for slots in sorted(self.layout())]
+        return self.shards_of(self.layout())
+
+    def shards_of(self, layout: Layout) -> list[SourceShard]:
+        """List the shards of a layout."""
+        return [SourceShard(slots, partial(self._master, slots)) for slots in sorted(layout)]
 
     def layout(self) -> Layout:
         """Return the current layout from the first address that replies. Raises TransferError."""
         problem: list[str] = []
         for address in self.addresses:
-            node = self._node(address, Reason.INVALID_OPTIONS)
+            node = self.node(address)
             try:
                 return self._layout_by(node)
             except ClusterError as error:
@@ -104,12 +108,13 @@ class SourceTopology:
         address = self.layout().get(slots)
         if address is None:
             raise TransferError(Reason.SLOTS_MOVE, "the source has been resharded")
-        return self._node(address, Reason.SOURCE_UNAVAILABLE)
+        return self.node(address)
 
-    def _node(self, address: str, reason: Reason) -> Node:
+    def node(self, address: str) -> Node:
+        """Return an unconnected server of the source, which `cut_off` can interrupt. Raises TransferError."""
         if self.is_cut_off:
             raise TransferError(Reason.SOURCE_UNAVAILABLE, "the source was declared lost")
-        node = node_at(self.options, address, reason)
+        node = node_at(self.options, address, Reason.SOURCE_UNAVAILABLE)
         assert isinstance(node.client, TransferClient)
         # The list drops a reference when its client is freed. Appending and copying are atomic.
         self._clients.append(ref(node.client, self._clients.remove))
@@ -138,7 +143,7 @@ class SourceTopology:
             if upstream in chain:  # During a failover, two servers can name each other.
                 raise ClusterError(f"{' and '.join(chain)} are replicas, and none of them leads to a master")
             chain.append(upstream)
-            server = self._node(upstream, Reason.SOURCE_UNAVAILABLE)
+            server = self.node(upstream)
             with closing(server.client):
                 upstream = upstream_of(server)
         return chain[-1]
