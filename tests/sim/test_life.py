@@ -44,7 +44,7 @@ from tests.sim.life.volumes import SizedWorld
 pytestmark = SLOW_MODULE
 PAIR = Layout(topology="Replicated", shards=1)
 LONG_RUN = range(3_000)
-WIDE_SAMPLE = [WIDE_SEED_MIN + one for one in (15, 113, 241, 316, 461, 492, 514)]
+WIDE_SAMPLE = [WIDE_SEED_MIN + one for one in (15, 113, 148, 241, 316, 461, 492, 514)]
 
 
 @pytest.mark.parametrize("seed", [*range(1, 5), *(RESHARDING_SEED_MIN + one for one in (2, 8, 13))])

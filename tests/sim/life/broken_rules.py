@@ -414,6 +414,13 @@ WIDE_RULES: Final = (
         "if False:",
         seed=4_000_002,
     ),
+    BrokenRule(
+        "a-killed-cutover-leaves-the-source-closed",
+        "server/redoubt/follow/requests.py",
+        "if not record.servers:",
+        "if True:",
+        seed=4_000_015,
+    ),
 )
 ALL_RULES: Final = (*RULES, *CHANGE_RULES, *WIDE_RULES)
 

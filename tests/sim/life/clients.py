@@ -187,13 +187,20 @@ class Clients:
         address = self.random.choice(addresses) if addresses else ""
         return self.connect(address, CONTROL_PLANE) if self.world.are_linked(CONTROL_PLANE, address) else None
 
-    def request(self, connection: Connection, journal: Journal, finish: Callable[[bool], None]) -> None:
+    def request(
+        self, connection: Connection, journal: Journal, finish: Callable[[bool], None], may_read: bool = True
+    ) -> None:
         """Send one request of the current workload."""
         form = self.random.choice(self.forms)
         # A client that serves several journals in turn would otherwise leave one without writes for seconds.
         is_write_due = self.cluster.layout.reshards and (connection, journal) in self._just_read
         self._just_read.discard((connection, journal))
-        if self.cluster.layout.is_synchronous and self.random.random() < 0.3 and not is_write_due:
+        if (
+            may_read
+            and self.cluster.layout.is_synchronous
+            and self.random.random() < 0.3
+            and not is_write_due
+        ):
             self._just_read.add((connection, journal))
             self._read(connection, journal, finish)
         elif form == "pop":

@@ -4,6 +4,7 @@ The clients write to the source until the cutover. The faults hit the source, th
 
 - A cutover succeeds, or the cluster becomes Ready, only if the target has exactly the data of the source.
 - From then on, the source acknowledges no write.
+- After the repair, the source accepts writes again unless a cutover has succeeded.
 - After the repair, a cutover succeeds, or a person starts over after several failovers of the source.
 - The cluster then needs a person only if the target has lost data.
 
@@ -12,19 +13,22 @@ The source loses no write in its own faults. The operator does not read the prog
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
 from redoubt.cluster.slots import SLOTS, key_slot
 from redoubt.follow import program
+from redoubt.follow.write_fence import UNREACHABLE_REPLICA_COUNT
 from redoubt.toolkit.transfer.error_hints import COPY_ANYWAY
 from redoubt_operator.model.names import restore_pod_name
 from redoubt_operator.model.timestamps import rfc3339
 from redoubt_operator.plan.backup.lost_result import KEEP_HINT
 from redoubt_operator.plan.core.conditions import ANNOTATION_ACKNOWLEDGE_LOSS
 from testbed.simulator.programs import Program
-from testbed.simulator.world import CLIENT_PORT
+from testbed.simulator.world import CLIENT_PORT, NotInTime
 from tests.sim.job_pods import local_arguments, note_exit
 from tests.sim.life.audit import Audit
 from tests.sim.life.clients import PAUSE_MS, Clients
@@ -40,6 +44,9 @@ POD: Final = restore_pod_name(META.name)
 RESTART_MS: Final = 500
 RETRY_MS: Final = 2_000
 POLL_MS: Final = 50
+# A healthy source replicates a write, or completes a promotion, within this time.
+QUIET_MS: Final = 300
+CUTOVER_MS_MAX: Final = 10_000
 # The applications keep trying the source for this long after the cutover.
 LINGER_MS: Final = 3_000
 
@@ -56,6 +63,8 @@ class Migration:
         self.source.invariants.prefix = "10.0."
         self._done_ms = 0
         self._switchovers = 0
+        self._is_quiet = False
+        self._pending_writes = 0
         self._replace: list[str] = []  # Further arguments of the next migration Pod.
         self._pod: dict[str, Any] | None = None
         self._follower: Program | None = None
@@ -86,6 +95,29 @@ class Migration:
             self.cluster.kubernetes.jobs.pop(POD, None)
             self.cluster.kubernetes.changes += 1
 
+    def kill_cutover(self, after_ms: int) -> None:
+        if self._cutover is None and not self.is_done and not self._closed_servers():
+            self.cut_over()
+            with suppress(NotInTime):
+                self.world.run_until(lambda: bool(self._closed_servers()), CUTOVER_MS_MAX)
+                self.world.run(after_ms)
+                if self._follower is not None:
+                    self._follower.kill()
+                self.delete_pod(is_graceful=False)
+
+    def promote_source(self, cut_link: Callable[[], object]) -> None:
+        """Promote a replica while no write is under way, so that the source loses none."""
+        if self._cutover is not None or self.is_done or self.source.shards > 1:
+            return  # A cluster's other shards would name the new master at once.
+        self._is_quiet = True
+        self.world.run(QUIET_MS)
+        if not self._pending_writes and self.source.is_healthy():
+            cut_link()
+            self._switchovers += 1
+            self.source.must(self.source.replicas_of(0)[0], "CLUSTER", "FAILOVER", "TAKEOVER")
+            self.world.run(QUIET_MS)
+        self._is_quiet = False
+
     def switch_source(self) -> None:
         if connection := self.clients.connect(self.source.master_of(0)):
             self._switchovers += 1
@@ -100,6 +132,10 @@ class Migration:
     def finish(self, limit_ms: int) -> None:
         """Repeat the cutover until it succeeds."""
         end_ms = self.world.now_ms + limit_ms
+        while not self.is_done and (closed := self._closed_servers()):
+            if self.world.now_ms > end_ms:
+                raise Violation("migration", f"no cutover has succeeded, but {closed} refuse writes")
+            self.world.run(RETRY_MS)
         while not self.is_done:
             if self.world.now_ms > end_ms:
                 restore = self.cluster.kubernetes.status.get("restore")
@@ -108,6 +144,13 @@ class Migration:
             self.world.run(RETRY_MS)
 
     # The checks.
+
+    def _closed_servers(self) -> list[str]:
+        nodes = {one: self.source.host(one).node for one in self.source.addresses()}
+        count = int(UNREACHABLE_REPLICA_COUNT)
+        return [
+            one for one, node in nodes.items() if node and node.state.config.min_replicas_to_write == count
+        ]
 
     def _poll(self) -> None:
         self.world.after(POLL_MS, self._poll)
@@ -155,17 +198,20 @@ class Migration:
         if self.is_done and self.world.now_ms > self._done_ms + LINGER_MS:
             return
         self.world.after(self.clients.random.randint(*PAUSE_MS), partial(self._write, journal))
-        if self.clients.mode == "idle" or not (connection := self.clients.connect(self.master_of(journal))):
+        is_idle = self._is_quiet or self.clients.mode == "idle"
+        if is_idle or not (connection := self.clients.connect(self.master_of(journal))):
             return
         was_done = self.is_done
+        self._pending_writes += 1
 
         def finish(is_acknowledged: bool) -> None:
             connection.close()
+            self._pending_writes -= 1
             if is_acknowledged and was_done:
                 raise Violation("migration", f"{connection.address} acknowledges a write after the cutover")
 
         connection.needs_library = True
-        self.clients.request(connection, journal, finish)
+        self.clients.request(connection, journal, finish, may_read=False)
 
     # The processes.
 

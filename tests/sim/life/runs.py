@@ -104,6 +104,8 @@ STORIES: Final = (
     "stop-migration",
     "cut-source",
     "kill-source",
+    "kill-cutover",
+    "promote-source, cut-over",
     "switch-source, cut-over",
     "cut-over then=500ms, switch-source",
     "cut-over then=500ms, kill",

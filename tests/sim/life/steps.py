@@ -179,6 +179,17 @@ def stop_migration(life: Life, step: Step) -> None:
     life.migration.delete_pod(is_graceful=step.word("signal") == "term")
 
 
+def kill_cutover(life: Life, step: Step) -> None:
+    """Run a cutover, and kill the migration Pod `after` this many milliseconds of a closed source."""
+    life.migration.kill_cutover(step.number("after"))
+
+
+def promote_source(life: Life, step: Step) -> None:
+    """Promote a replica of the source. Its master keeps its role until the link between them is back."""
+    cut = Disturbance(Effect.MILD, cuts=set(permutations(life.migration.source.members[0])))
+    life.migration.promote_source(lambda: life.disturbances.begin(step, cut))
+
+
 def cut_source(life: Life, step: Step) -> None:
     cuts = {pair for one in life.migration.source.addresses() for pair in permutations((one, CONTROL_PLANE))}
     life.disturbances.begin(step, Disturbance(Effect.MILD, cuts=cuts))
@@ -509,6 +520,8 @@ KINDS: Final[dict[str, Kind]] = {
     "force-promotion": _change(site_steps.force_promotion, {}, _has_sites),
     "cut-over": _change(lambda life, _: life.migration.cut_over(), {}, _has_source),
     "stop-migration": _change(stop_migration, {"signal": ("term", "kill")}, _has_source),
+    "kill-cutover": _change(kill_cutover, {"after": (0, 2, 5, 10, 15, 20, 30)}, _has_source),
+    "promote-source": _change(promote_source, {"for": (4_000, 9_000, 20_000)}, _has_source),
     "cut-source": _change(cut_source, {"for": (500, 4_000, 9_000)}, _has_source),
     "switch-source": _change(lambda life, _: life.migration.switch_source(), {}, _has_source),
     "kill-source": _change(lambda life, _: life.migration.kill_source(), {}, _has_source),
