@@ -156,8 +156,9 @@ def _failed(running: JobStatus, work: JobPod, now_s: float, attempts_max: int) -
     message = str(work.report.get("message") or work.problem or f"The Pod exited with code {work.exit_code}.")
     needs_memory = work.problem == OUT_OF_MEMORY and not work.report.get("message")
     ended = replace(running, reason=reason, message=NEEDS_MEMORY if needs_memory else message)
-    # A Pod without a report was killed by its node or ran out of memory.
-    is_transient = work.exit_code == EXIT_TEMPFAIL or not work.report
+    # A Pod that reports no error was killed by its node or ran out of memory, possibly after its success.
+    has_error = bool(work.report.get("reason") or work.report.get("message"))
+    is_transient = work.exit_code == EXIT_TEMPFAIL or not has_error
     if is_transient and work.attempt < attempts_max:
         pause_s = min(BACKOFF_FIRST_S * 2 ** min(work.attempt - 1, 10), BACKOFF_MAX_S)
         retry_at_s = now_s + pause_s

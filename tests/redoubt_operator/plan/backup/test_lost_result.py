@@ -54,6 +54,22 @@ def test_only_a_cutover_completes_a_migration_without_its_pod(
     assert world.condition("Ready") == str(is_complete)
 
 
+@pytest.mark.parametrize(
+    ("report", "expected"),
+    [({"step": "Done"}, "Complete"), ({"reason": "TargetRefuses", "message": "no"}, "TargetRefuses")],
+)
+def test_only_a_reported_error_fails_a_pod_that_is_killed_after_its_report(report, expected: str) -> None:
+    world = begun(SERVER)
+    mark(world, FOLLOW_KEY)
+    rounds(world, 2)
+
+    mark(world, "none")
+    world.restore = replace(world.restore, exit_code=137, problem="Error", report=report)
+    rounds(world, 30)
+
+    assert restored(world)[1] == expected
+
+
 def test_a_migration_that_lost_the_shard_with_its_marker_is_not_complete() -> None:
     world = begun(SERVER)
     mark(world, FOLLOW_KEY)
