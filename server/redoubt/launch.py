@@ -6,6 +6,8 @@ ones. This module must therefore import only the standard library at the top lev
 
 from __future__ import annotations
 
+import os
+import signal
 import sys
 from importlib import import_module
 
@@ -17,6 +19,10 @@ def server() -> int | None:
     """Run `redoubt-server`."""
     if sys.platform != "linux":
         sys.exit(f"redoubt-server runs only on Linux, and this system is {sys.platform}. Use a container.")
+    if os.getpid() == 1:
+        # The kernel drops a signal for which a container's first process has no handler yet. A Pod that is
+        # deleted during its start would then run for its whole grace period. The event loop replaces this.
+        signal.signal(signal.SIGTERM, lambda number, _: os._exit(128 + number))
     return _run("redoubt-server", "redoubt.main", "server")
 
 
