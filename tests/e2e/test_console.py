@@ -190,11 +190,10 @@ def test_each_shard_shows_its_durability(broken: Broken, shared: Deployment) -> 
 
 def test_an_action_needs_the_rbac_permissions_of_its_user(broken: Broken, shared: Deployment) -> None:
     kubectl = shared.platform.kubectl
-    for person in ("looker", "keeper"):
+    for person, verbs in (("looker", "get"), ("keeper", "get,patch")):
         kubectl("create", "serviceaccount", person)
-    words = ("--verb=get,patch", "--resource=redoubtclusters")
-    kubectl("create", "role", "keeper", *words)
-    kubectl("create", "rolebinding", "keeper", "--role=keeper", "--serviceaccount=default:keeper")
+        kubectl("create", "role", person, f"--verb={verbs}", "--resource=redoubtclusters")
+        kubectl("create", "rolebinding", person, f"--role={person}", f"--serviceaccount=default:{person}")
     page, told = broken.page, broken.page.locator(".result")
     for person, answer in (("looker", 'cannot patch resource "redoubtclusters"'), ("keeper", "Done:")):
         page.reload()  # Clears the page's record of earlier clients.
