@@ -59,7 +59,8 @@ LAYOUT_S: Final = 2.0
 MEMBERS_S: Final = 2.0
 RETRY_S: Final = 1.0
 REOPEN_S: Final = 5.0
-"""Each attempt to reopen an unreachable server of the source holds up the main loop for a second."""
+"""No event reports that a closed server of the source answers again. Each attempt on an unreachable server
+holds up the main loop for `write_fence.REPLICA_TIMEOUT_S`, so this interval must stay well above that."""
 END_ATTEMPTS: Final = 5
 """The control key can move before its last status. Without a TTL, it marks the migration as unfinished."""
 FAILURES_MAX: Final = 2
