@@ -205,6 +205,8 @@ class _Session:
 def _outcome(status: int) -> dict[str, Any]:
     if status == 0:
         return {"metadata": {}, "status": "Success"}
+    if status < 0:  # A container runtime reports a signal as a shell does.
+        status = 128 - status
     return {
         "metadata": {},
         "status": "Failure",

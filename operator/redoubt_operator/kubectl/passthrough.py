@@ -46,6 +46,11 @@ CLIENT: Final = (
 CUTOVER: Final = (
     LOGIN.replace("{key_option}", "--cert-key") + 'exec redoubt-follow cutover --to "$POD_IP:6379" "$@"'
 )
+# This comes first, because the command prints nothing more if its Pod or its connection ends.
+INTERRUPTION_NOTICE: Final = (
+    "Starting the cutover. If this command ends without a result, do not delete the cluster, because its "
+    "migration must reopen the source or complete the cutover.\n"
+)
 
 
 def kubectl(options: argparse.Namespace) -> list[str]:
@@ -114,7 +119,9 @@ def cutover_command(manifest: Json, options: argparse.Namespace) -> list[str]:
     words += ["--writers-stopped"] * options.writers_stopped + ["--source-lost"] * options.source_lost
     words += ["--unchecked"] * options.unchecked + ["--repair"] * options.repair
     words += [f"--ignore-master={address}" for address in options.ignore_master]
-    return [*_exec(manifest, "-i"), CUTOVER, "redoubt-follow", *words]
+    command = [*_exec(manifest, "-i"), CUTOVER, "redoubt-follow", *words]
+    sys.stderr.write(INTERRUPTION_NOTICE)
+    return command
 
 
 def _exec(manifest: Json, how: str) -> list[str]:

@@ -65,7 +65,9 @@ def test_cutover_is_ordered_beside_a_member_of_a_cluster_that_follows(
         "kubectl redoubt: cache has no migration source (spec.bootstrap.replicaOf)",
     )
     serving(api, bootstrap={"replicaOf": {"addresses": ["old:6379"]}})
-    assert command(api, tmp_path, capsys, "cutover", "cache", "--pause-timeout", "2", "--repair").status == 0
+    ended = command(api, tmp_path, capsys, "cutover", "cache", "--pause-timeout", "2", "--repair")
+    assert (ended.status, ended.output) == (0, "")
+    assert "without a result, do not delete the cluster" in ended.errors
     [words] = called
     assert words[-4:] == ["redoubt-follow", "--hold", "2.0", "--repair"]
     assert command(api, tmp_path, capsys, "cutover", "cache", "--skip-verify").status == 0
