@@ -151,7 +151,7 @@ class Audit:
                 self._observed_since_ms[process] = before.get(process, now_ms)
 
     def _note_exit(self, host: Host) -> None:
-        if any(host.address in one.victims for one in self.disturbances.unsettled()):
+        if any(host.address in one.victims | one.leaving for one in self.disturbances.unsettled()):
             self._ended.add(self.world.processes[host])
             self.world.after(0, self.note_destruction)  # The Pod's disk may end in the same event.
 

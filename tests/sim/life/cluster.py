@@ -258,7 +258,9 @@ class Cluster(Managed):
             if not self.is_running(placed.address):
                 return f"Pod {placed.pod.name} does not run"
             claim, _ = self.kubernetes.volumes.get(placed.pod.claim, (None, None))
-            fields = differences(self.wanted, placed.pod, claim, self.cluster(placed.address).state.config)
+            config = self.cluster(placed.address).state.config
+            sets_limit = self.kubernetes.sets_limit[placed.pod.name]
+            fields = differences(self.wanted, placed.pod, claim, config, sets_limit)
             has_template = self.kubernetes.releases[placed.pod.name] == self.wanted.template
             if fields := fields + ["template"] * (not has_template):
                 return f"Pod {placed.pod.name} has the previous {' and '.join(fields)}"

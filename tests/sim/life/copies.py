@@ -10,6 +10,7 @@ The check trusts nothing that the product reports. It searches every process and
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from functools import lru_cache
@@ -25,6 +26,8 @@ WINDOW_MS: Final = 6_000  # Two node timeouts.
 # A person reads the hints once the operator has seen the last change, and accepts a warning only much later.
 CURRENT_MS: Final = 1_500
 PATIENCE_MS: Final = 12_000
+HASH_TAG_AT_END: Final = re.compile(rb"\{\w+\}\Z")
+HASH_TAG_BYTES_MAX: Final = 16
 
 
 class Copies:
@@ -146,5 +149,11 @@ def _found(writes: set[Write], files: Iterable[bytes]) -> set[Write]:
     """Return the writes that are in a journal of some file. A token after a hash tag only names a key."""
     found: set[Write] = set()
     for data in files if writes else ():
-        found |= {one for one in writes if data.count(one.token) > data.count(b"}" + one.token)}
+        found |= {one for one in writes if _is_in_journal(one.token, data)}
     return found
+
+
+def _is_in_journal(token: bytes, data: bytes) -> bool:
+    """The length byte before an RDB string can be `}` too, so a hash tag must match whole."""
+    *before, _ = data.split(token)
+    return not all(HASH_TAG_AT_END.search(one[-HASH_TAG_BYTES_MAX:]) for one in before)

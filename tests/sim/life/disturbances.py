@@ -75,6 +75,8 @@ class Disturbance:
     ended_ms: int = NEVER
     settled_ms: int = NEVER
     hits_master: bool = False
+    # The replicas that were terminating at a crash. They can neither cancel their exit nor be elected.
+    leaving: set[str] = field(default_factory=set)
     has_majority_outside: bool = False  # Most voters were outside the failure domain at the start.
 
 

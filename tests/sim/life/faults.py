@@ -189,4 +189,7 @@ def begin(life: Life, step: Step, disturbance: Disturbance, duration_ms: int | N
     is_total = step.name not in ("cut-link", "blind-operator", "lose-packets")
     disturbance.has_majority_outside = is_total and 2 * len(outside.intersection(voters)) > len(voters)
     disturbance.hits_master = any(map(cluster.is_serving_master, disturbance.victims))
+    if disturbance.effect in (Effect.PROCESS, Effect.MACHINE):
+        ending = (one for one in cluster.kubernetes.pods.values() if one.pod.is_terminating)
+        disturbance.leaving = {one.address for one in ending if one.pod.role_label == "replica"}
     return life.disturbances.begin(step, disturbance, duration_ms)

@@ -8,10 +8,16 @@ from redoubt_operator.resource import quantity
 from tests.sim.life.layout import Layout
 
 
-def differences(layout: Layout, pod: Pod, claim: Claim | None, config: Config) -> list[str]:
-    """Return the fields of the layout that a running member does not have yet."""
+def differences(layout: Layout, pod: Pod, claim: Claim | None, config: Config, sets_limit: bool) -> list[str]:
+    """Return the fields of the layout that a running member does not have yet.
+
+    `sets_limit` tells whether the Pod's manifest had a memory limit before the LimitRange applied.
+    """
     is_autoscaled = layout.autoscaling != "off"
-    has_limit = layout.memory == "none" or pod.memory_limit_bytes == quantity.bytes_of(layout.memory)
+    if layout.memory == "none":
+        has_limit = not sets_limit
+    else:
+        has_limit = pod.memory_limit_bytes == quantity.bytes_of(layout.memory)
     size_bytes = 0 if claim is None else quantity.bytes_of(claim.size_requested) or 0
     has = {
         "topology": bool(config.cluster_protocol) == (layout.topology == "Cluster"),

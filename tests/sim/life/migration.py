@@ -4,7 +4,8 @@ The clients write to the source until the cutover. The faults hit the source, th
 
 - A cutover succeeds, or the cluster becomes Ready, only if the target has exactly the data of the source.
 - From then on, the source acknowledges no write.
-- After the repair, the source accepts writes again unless a cutover has succeeded.
+- After the repair, the source accepts writes again unless a cutover has succeeded, or the target has lost
+  its data, which includes the record of the closed servers.
 - After the repair, a cutover succeeds, or a person starts over after several failovers of the source.
 - The cluster then needs a person only if the target has lost data.
 
@@ -132,7 +133,7 @@ class Migration:
     def finish(self, limit_ms: int) -> None:
         """Repeat the cutover until it succeeds."""
         end_ms = self.world.now_ms + limit_ms
-        while not self.is_done and (closed := self._closed_servers()):
+        while not self.is_done and not self.cluster.holds("DataLost") and (closed := self._closed_servers()):
             if self.world.now_ms > end_ms:
                 raise Violation("migration", f"no cutover has succeeded, but {closed} refuse writes")
             self.world.run(RETRY_MS)

@@ -39,6 +39,7 @@ class Policed(Kubernetes):
         self.cluster_uid = META.uid
         self.default_memory = ""
         self.releases: dict[str, int] = {}  # The `Layout.template` of each Pod.
+        self.sets_limit: dict[str, bool] = {}  # Whether the manifest of each Pod has a memory limit.
         self.pods_max = 0  # 0 for no quota
         self._counted_ms: list[int] = []  # Until when the quota counts each Pod that has ended.
         # Whether a restarted container gets the current redis.conf. The kubelet's delay is left out.
@@ -85,6 +86,7 @@ class Policed(Kubernetes):
             raise Refused(ApiRefusal(f"Pod {name}", text, shard))
         if name not in self.pods:
             self.releases[name] = int(manifest["metadata"]["labels"].get("release", 0))
+            self.sets_limit[name] = pod_of(manifest, 0, 0.0).memory_limit_bytes is not None
             super()._create_pod(self._with_defaults(manifest))
             self.on_operator_creation(self.pods[name])
 
