@@ -37,7 +37,8 @@ class Copies:
         self.audits, self.world, self.journals = [audit], audit.world, audit.journals
         self._surviving: set[Write] = set()
         self._known: set[Write] = set()
-        self._deleted: set[str] = set()  # The Pods that have ended because a person deleted them.
+        # The Pods that have ended because a person deleted them, or that were already leaving at a crash.
+        self._deleted: set[str] = set()
         self._read: dict[Audit, tuple[int, int]] = {}
 
     def sample(self) -> None:
@@ -51,8 +52,8 @@ class Copies:
             address
             for audit in self.audits
             for one in audit.disturbances.history
-            for address in one.victims
-            if one.step.name in ("delete-pod", "drain") and address not in self.world.hosts
+            for address in (one.victims if one.step.name in ("delete-pod", "drain") else one.leaving)
+            if address not in self.world.hosts
         }
         if (gone := self._forget_vanished()) and deleted == self._deleted:
             raise Violation("last copy", f"the last copy of {min(gone, key=str)} was destroyed")
