@@ -40,6 +40,8 @@ class ConfigFile(FileJob):
         self._pending: SaveFile | None = None
         self._late_sync = LateSync(state)
         self.path = state.config.cluster_config_file
+        # This master is handing over because of its disk, on which an fsync would outlast the election.
+        self.spares_disk = False
         # The error of the last write, or empty if the write succeeded.
         self.error = ""
 
@@ -55,6 +57,8 @@ class ConfigFile(FileJob):
     def flush(self) -> None:
         """Queue a write if the state changed, or update the write that is already queued."""
         if not self._is_dirty and not (self._has_lazy_changes and self._has_paused()):
+            return
+        if self.spares_disk and self._may_wait_for_handover():
             return
         self._is_dirty = False
         self._has_lazy_changes = False
@@ -75,6 +79,10 @@ class ConfigFile(FileJob):
     def _has_promises(self) -> bool:
         """Return whether the file has a roster or a site term, on which other nodes rely."""
         return self._bus.topology.synchronous.is_used() or bool(self._bus.topology.site)
+
+    def _may_wait_for_handover(self) -> bool:
+        """A file with promises cannot be written without an fsync, so only an urgent change is written."""
+        return self._has_promises() and not self._is_urgent and self._bus.topology.myself.owns_slots
 
     def _has_paused(self) -> bool:
         topology = self._bus.topology

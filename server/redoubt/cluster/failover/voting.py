@@ -71,8 +71,6 @@ class Voter:
         self._candidate_id = ""
         self._pending: dict[str, PendingRequest] = {}  # the latest request, by the master's ID
         self.master_since_ms = 0
-        # This master is handing over because of its disk, on which an fsync would outlast the election.
-        self.spares_disk = False
         # Why the last request was refused, for the log and the tests.
         self.refusal = ""
 
@@ -225,7 +223,7 @@ class Voter:
         master.voted_ms = now_ms
         master.voted_for = candidate.node_id
         master.voted_epoch = self.topology.current_epoch
-        self.file.mark(is_urgent=not (self.spares_disk and self._has_no_rival(master)))
+        self.file.mark(is_urgent=not (self.file.spares_disk and self._has_no_rival(master)))
         log.warning(
             "Failover auth granted to %s for epoch %d", candidate.node_id, self.topology.current_epoch
         )

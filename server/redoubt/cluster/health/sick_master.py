@@ -198,7 +198,7 @@ class SickMaster:
         )
         self._successor, self._cause, self._began_ms = successor, self.sickness, now_ms
         self.migrations.abort_for_switchover(now_ms)
-        self.manual_failover.election.voter.spares_disk = self.sickness == SLOW_DISK
+        self.manual_failover.election.file.spares_disk = self.sickness == SLOW_DISK
         self._order(successor, now_ms)
 
     def _continue(self, successor: ClusterNode, now_ms: int) -> None:
@@ -230,4 +230,4 @@ class SickMaster:
 
     def _end(self) -> None:
         self._successor = None
-        self.manual_failover.election.voter.spares_disk = False
+        self.manual_failover.election.file.spares_disk = False
