@@ -81,6 +81,7 @@ def repair_pods(spec: ClusterSpec, view: ClusterView, shard: Shard, draft: Draft
     for server in shard.servers:
         if replace_failed_volume(spec, view, shard, server, draft, now_s):
             continue
+        _report_stopped_node(view, shard, server, draft)
         match server.state:
             case ServerState.LOST:
                 _delete_lost(view, server, draft)
@@ -136,6 +137,21 @@ def _delete_lost(view: ClusterView, server: Server, draft: Draft) -> None:
         what = "no longer exists" if host is None else "is out of service"
         because = f"Deleted Pod {pod.name} because its node {pod.node} {what}."
     draft.do(pod_deletion(server, because, grace_period_s=0), WAITING_S)
+
+
+def _report_stopped_node(view: ClusterView, shard: Shard, server: Server, draft: Draft) -> None:
+    """Report a container whose start waits for a kubelet that has stopped."""
+    host = view.host(server)
+    if server.state in (ServerState.STARTING, ServerState.DEAD) and host is not None and not host.is_ready:
+        draft.block(
+            Blocker(
+                BlockerReason.NOT_ANSWERING,
+                f"Pod {server.pod.name} has no running container, and node {host.name} is not ready. "
+                f"{describe_copies(shard)}",
+                f"Check node {host.name}. {deletion_hint(shard, [server])}",
+                server.shard,
+            )
+        )
 
 
 def _report_stuck(view: ClusterView, shard: Shard, server: Server, draft: Draft, now_s: float) -> None:
