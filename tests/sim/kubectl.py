@@ -16,7 +16,8 @@ def commands_in(blockers: Iterable[Mapping[str, Any]]) -> Iterator[tuple[str, bo
     """Yield each suggested command, and whether its hint warns that the command can lose data."""
     for blocker in blockers:
         for command in COMMAND.findall(blocker["hint"]):
-            yield command, "Warning" in blocker["hint"] and not command.startswith("taint")
+            warning = "Warning: the taint" if command.startswith("taint") else "Warning"
+            yield command, warning in blocker["hint"]
 
 
 def run_kubectl(kubernetes: Kubernetes, command: str) -> bool:

@@ -47,7 +47,7 @@ class Copies:
             self._follow_hints(audit)
 
     def check(self) -> None:
-        self._excuse_normal_losses()
+        self.excuse_normal_losses()
         deleted = {
             address
             for audit in self.audits
@@ -83,7 +83,8 @@ class Copies:
                 is_normal = "writes" in row and (claim is None or claim.is_terminating)
                 yield is_normal, [data for path, data in disk.items() if row.get("file", "") in path]
 
-    def _excuse_normal_losses(self) -> None:
+    def excuse_normal_losses(self) -> None:
+        """Stop following the files that the status names as ending with their Pod."""
         for is_normal, files in self._kept_copies():
             if is_normal:
                 own = _found(self._outside_memory(self._surviving), files)

@@ -114,6 +114,8 @@ def delete_claims(life: Life, step: Step) -> None:
             life.world.discard(placed.disk)  # No server is left to rescue this volume.
     for name in list(kubernetes.volumes):
         kubernetes.delete_claim(name)
+    if life.copies is not None:
+        life.copies.excuse_normal_losses()  # The operator may delete a Pod before the next sample.
 
 
 # Faults of the operator.

@@ -117,18 +117,24 @@ def unreachable_members_hint(view: ClusterView) -> str:
 
 
 def _taint_advice(shard: Shard, server: Server) -> str:
-    """Suggest the taint that proves a node's failure, if the shard waits for that proof. Volumes are kept."""
+    """Suggest the taint that proves a node's failure, if the shard waits for that proof."""
     master, node = shard.master, server.pod.node
     if master is None:
         outcome = "a replica takes over" if shard.replicas else ""
         if outcome and server.pod.claim and not shard.is_synchronous:
-            outcome += f". Writes that it lacks stay on volume {server.pod.claim}, which the operator keeps"
+            outcome += f". {_fate_of_volume(shard, server.pod.claim)}"
     else:
         is_blocked = master.status is not None and master.status.is_blocked and master.pod.node != node
         outcome = "the operator replaces the member" if is_blocked else ""
     if not node or not outcome:
         return ""
     return f"If node {node} is shut down, run `kubectl taint node {node} {TAINT}`, and {outcome}. "
+
+
+def _fate_of_volume(shard: Shard, claim: str) -> str:
+    if any(one.name == claim and one.is_terminating for one in shard.claims):
+        return f"Warning: the taint removes the deleted volume {claim}, with the writes that only it has"
+    return f"Saved writes that it lacks stay on volume {claim}, which the operator keeps"
 
 
 def _member_with_all_data(shard: Shard) -> Server | None:

@@ -191,3 +191,31 @@ def test_a_terminating_master_does_not_make_it_safe_to_delete_its_unreachable_re
         world.now_s += 6.0
     assert f"`kubectl delete pod {replica}` loses any data" in hints(world)["NotAnswering"]["hint"]
     assert commands(world) == []
+
+
+@pytest.mark.parametrize("is_node_ready", [True, False])
+def test_a_container_that_waits_for_its_restart_is_reported_only_on_a_stopped_node(is_node_ready):
+    world = running({"shards": 1, "replicasPerShard": 0, "storage": {"size": "1Gi"}})
+    node = world.hosts["demo-0-0"].pod.node
+    world.kill("demo-0-0")
+    world.nodes[node] = HostNode(node, is_ready=is_node_ready)
+    world.reconcile()
+    hint = hints(world).get("NotAnswering", {}).get("hint", "")
+    assert ("Warning: `kubectl delete pod demo-0-0` loses" in hint) != is_node_ready
+
+
+@pytest.mark.parametrize("is_deleted", [True, False])
+def test_the_taint_promises_to_keep_only_a_volume_that_is_not_deleted(is_deleted):
+    world = running({"shards": 1, "replicasPerShard": 1, "storage": {"size": "1Gi"}}, elects=False)
+    master = world.master(0)
+    master.is_silent = True
+    claim, disk = world.volumes[master.pod.claim]
+    world.volumes[claim.name] = (replace(claim, is_terminating=is_deleted), disk)
+    for _ in range(2):
+        world.reconcile()
+        world.now_s += 6.0
+    hint = hints(world)["MasterSilent"]["hint"]
+    assert ("Warning: the taint removes" in hint, "the operator keeps" in hint) == (
+        is_deleted,
+        not is_deleted,
+    )
