@@ -197,7 +197,7 @@ class BlockerReason(DeclaredBlocker):
     )
     NOT_ANSWERING = (
         BlockerType("NotAnswering", Priority.MEMBER, Stalls.NO, grace_s=30),
-        "A container is running but the server is unreachable, or a container waits on a node that is not ready.",
+        "A running server is unreachable, or a container waits on a node that is not ready.",
         "Check the node, the network or the server log, as the hint says.",
     )
     MASTER_SICK = (
