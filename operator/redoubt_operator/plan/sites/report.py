@@ -305,7 +305,8 @@ def _linked(spec: ClusterSpec, sites: Sites, view: ClusterView) -> Condition:
 def _applied(sites: Sites, checks: Condition, view: ClusterView, draft: Draft) -> Condition:
     term = current_term(sites, view)
     if term.is_promoting:
-        message = f"Site {term.primary} is becoming the primary. If a site was lost, force a promotion."
+        remedy = "If a site or its data was lost, force a promotion."
+        message = f"Site {term.primary} is becoming the primary. {remedy}"
         return PrimarySiteApplied.PROMOTING(message)
     if term.primary == sites.primary:
         return PrimarySiteApplied.APPLIED(f"Site {term.primary} is the primary.")
