@@ -249,7 +249,8 @@ class Clients:
         write.is_atomic = form not in ("plain", "pop")
         write.sent_ms = write.sent_ms or self.world.now_ms
         write.attempts += 1
-        connection.was_master = connection.server.topology.myself.owns_slots
+        server = connection.server
+        connection.was_master = server.topology.myself.owns_slots and not server.state.replication.is_standby
 
         def note(replies: list[Reply] | None) -> None:
             if replies is None:
@@ -283,7 +284,7 @@ class Clients:
             self._fail(connection, f"answered {error.decode()}")
 
     def _fail(self, connection: Connection, what: str) -> None:
-        # A former master of the Replicated topology closes its direct clients on purpose.
+        # A standby site, and a former master of the Replicated topology, close their direct clients on purpose.
         is_own = connection.address.startswith(self.cluster.invariants.prefix)  # and no migration's source
         if is_own and (connection.end.address == CONTROL_PLANE or connection.was_master):
             self.on_failure(f"{connection.address} {what}")

@@ -331,6 +331,8 @@ class Cluster(Managed):
             return True
         if self.has_deleted_claims and any(one.is_terminating for one, _ in self.kubernetes.volumes.values()):
             return False  # A rolling update has yet to move the data.
+        if self.layout.standby and self.kubernetes.status["sites"].get("role") != "Primary":
+            return False  # The failback has yet to come.
         is_observed = self.kubernetes.status["observedGeneration"] == self.meta.generation
         is_writable = self.holds("Writable") or self.layout.sites > 0
         return is_observed and is_writable and not self.not_in_force()

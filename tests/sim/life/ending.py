@@ -237,8 +237,9 @@ def _match_shards(life: Life, standby: Standby) -> None:
 def _await_standby(life: Life, standby: Standby) -> None:
     def is_following() -> bool:
         follow_standby_hint(life, standby)
-        return standby.is_linked() and standby.is_complete()
+        return standby.is_linked(is_skewed) and standby.is_complete()
 
+    is_skewed = any(one.drift_percent for one in life.disturbances.history)
     if not reaches(life, is_following, RECOVERY_MS_MAX):
         raise Violation("standby", f"the standby does not follow: {standby.describe()}")
 

@@ -172,6 +172,14 @@ class Group:
         self._refresh()
         site.cluster.annotate(ANNOTATION_FORCE_PROMOTION, request)
 
+    def end_stuck_switchover(self) -> None:
+        """Follow the hint for a switchover whose old primary site has lost its data."""
+        for site in self.sites:
+            is_promoting = site.cluster.condition("PrimarySiteApplied")["reason"] == "Promoting"
+            has_loss = any(one.cluster.holds("DataLost") for one in self.sites if one is not site)
+            if is_promoting and has_loss and site.status["primary"] == site.name and not self.is_forcing():
+                self.force(site)
+
     def _sample(self) -> None:
         self.world.after(SAMPLE_MS, self._sample)
         self._refresh()

@@ -65,6 +65,7 @@ def _settle(group: Group) -> None:
     def is_settled() -> bool:
         for site in group.sites if group.world.now_ms > began_ms + ending.PATIENCE_MS else ():
             follow_hints(site)
+            group.end_stuck_switchover()
         if group.is_forcing() or not group.has_one_primary():
             return False
         is_calm = all(one.cluster.has_recovered() and not one.disturbances.active() for one in group.sites)

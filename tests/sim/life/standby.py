@@ -71,8 +71,10 @@ class Standby:
     def has_data(self) -> bool:
         return self.site.keys() > 0
 
-    def is_linked(self) -> bool:
-        return self.site.condition("SitesLinked")[0] == "True" and self.site.sites.get("lagSeconds") == 0
+    def is_linked(self, is_skewed: bool = False) -> bool:
+        """Return whether the standby reports no lag, apart from a difference of the clocks."""
+        is_current = is_skewed or self.site.sites.get("lagSeconds") == 0
+        return self.site.condition("SitesLinked")[0] == "True" and is_current
 
     def is_complete(self) -> bool:
         """Return whether the masters of both sites have the same keys and values."""
