@@ -284,7 +284,7 @@ class Clients:
             self._fail(connection, f"answered {error.decode()}")
 
     def _fail(self, connection: Connection, what: str) -> None:
-        # A standby site, and a former master of the Replicated topology, close their direct clients on purpose.
+        # A standby site and a former master of the Replicated topology close direct clients on purpose.
         is_own = connection.address.startswith(self.cluster.invariants.prefix)  # and no migration's source
         if is_own and (connection.end.address == CONTROL_PLANE or connection.was_master):
             self.on_failure(f"{connection.address} {what}")
