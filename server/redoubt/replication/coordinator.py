@@ -149,6 +149,8 @@ class Replication(ReplicationHook):
         self.replica.diverged_files.note_loss("", size_bytes, PROMOTION)
 
     def track_unreplicated_write(self, replica_count: int) -> None:
+        if self.is_standby:
+            return  # A partitioned master may have writes that the new primary site never got.
         now_ms, stream = self.state.now_ms, self.stream
         offset = min(
             self.replica.loss_window.written_by(now_ms - IN_TRANSIT_MS), stream.acknowledged_offset()

@@ -45,6 +45,8 @@ class ReplicaStream:
         self.applier = Applier(site.replication.replica, session, start.database, is_foreign=True)
         self._heartbeats: deque[Heartbeat] = deque(maxlen=HEARTBEATS_MAX)
         self._is_position_stored = False
+        # The primary site has this master's own writes now, or the full sync has reported their loss.
+        site.replication.replica.unreplicated_write.forget()
 
     def take(self, item: bytes | Heartbeat) -> None:
         """Buffer the contents of a frame."""
