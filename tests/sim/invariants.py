@@ -122,7 +122,8 @@ class Invariants:
         return inherited >= cluster.state.replication.last_write_offset()
 
     def _one_owner(self, address: str, cluster: Cluster) -> None:
-        if not is_serving(cluster):
+        # The masters of a standby take epochs without a consensus. Their claims count from the promotion on.
+        if not is_serving(cluster) or cluster.state.replication.is_standby:
             return
         myself = cluster.topology.myself
         claims = self.owners.setdefault(myself.config_epoch, {})

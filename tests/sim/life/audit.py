@@ -253,7 +253,7 @@ class Audit:
 
     def _had_to_wait(self, journal: Journal, write: Write) -> bool:
         """Return whether every replica was stale, so that the shard had to wait for the master's AOF."""
-        if self.layout.persistence != "aof" or self.layout.volumes != "network":
+        if self.layout.persistence != "aof" or self.layout.volumes != "network" or write in self._destroyed:
             return False
         term = (
             one for one in journal.acknowledged if (one.process, one.epoch) == (write.process, write.epoch)
