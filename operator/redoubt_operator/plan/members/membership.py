@@ -265,15 +265,22 @@ def _introduce(knowing: Server, others: Iterable[Server], lane: int | None, draf
 
     Each side completes its half of a handshake independently. If only one side knows the other, the other
     side gets the MEET. A yielding member keeps its bus port closed, so that member must always connect.
+    Two yielding members complete no handshake, but each needs the other's address for its proof.
     """
     for other in others:
-        if other.status is not None and other.status.phase is Phase.YIELDING:
+        if _is_yielding(other):
             if _knows(other, knowing) is False:
                 _meet(other, knowing, lane, draft)
+            if _is_yielding(knowing) and _knows(knowing, other) is False:
+                _meet(knowing, other, lane, draft)
         elif _knows(knowing, other) is False:
             _meet(knowing, other, lane, draft)
         elif _knows(knowing, other) and _knows(other, knowing) is False:
             _meet(other, knowing, lane, draft)
+
+
+def _is_yielding(server: Server) -> bool:
+    return server.status is not None and server.status.phase is Phase.YIELDING
 
 
 def _knows(server: Server, other: Server) -> bool | None:

@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Final
 
 from redoubt.cluster.bus.peer_query import PeerQuery, QueryListener
-from redoubt.cluster.model.nodes import NOADDR
+from redoubt.cluster.model.nodes import NOADDR, ClusterNode
 from redoubt.cluster.model.ports import replication_port
 from redoubt.cluster.synchronous.member import Member
 from redoubt.cluster.synchronous.proof import Report, parse_report
@@ -34,22 +34,32 @@ class Poll(QueryListener):
         self.reports: dict[str, Report] = {}
         self.unsupported: set[str] = set()  # the nodes that do not know the request
         self._refused: set[str] = set()
-        self._queries: dict[str, PeerQuery] = {}
+        self._asked_ids: set[str] = set()
+        self._queries: dict[str, PeerQuery] = {}  # by node ID, or by the address of a handshake
 
     def ask(self, node_ids: list[str]) -> None:
         """Send the request to those of the nodes that have not been asked recently."""
-        now_ms = self.state.now_ms
+        self._asked_ids.update(node_ids)
         for node_id in node_ids:
-            node, query = self.topology.find(node_id), self._queries.get(node_id)
-            if node is None or node is self.topology.myself or not node.ip:
-                continue
-            if query is not None:
-                if now_ms - query.asked_ms < (REPEAT_MS if query.is_over else ANSWER_MS_MAX):
-                    continue
-                query.abandon()
-            query = PeerQuery(self.state, self, node_id, [b"REPLCONF", b"MEMBER", self.request], now_ms)
-            self._queries[node_id] = query
-            query.begin(node.ip, replication_port(self.state.config, node))
+            node = self.topology.find(node_id)
+            if node is not None and node is not self.topology.myself and node.ip:
+                self._ask_at(node, node_id)
+        if self.topology.myself.is_failed:
+            # Two yielding members have no bus port, so the MEET that names a new address never completes.
+            for node in self.topology.sorted_nodes():
+                if not node.is_known:
+                    self._ask_at(node, "")
+
+    def _ask_at(self, node: ClusterNode, node_id: str) -> None:
+        """Query the address of a node. Without an ID, any of the asked nodes may answer there."""
+        now_ms, query = self.state.now_ms, self._queries.get(node_id or node.ip)
+        if query is not None:
+            if now_ms - query.asked_ms < (REPEAT_MS if query.is_over else ANSWER_MS_MAX):
+                return
+            query.abandon()
+        query = PeerQuery(self.state, self, node_id, [b"REPLCONF", b"MEMBER", self.request], now_ms)
+        self._queries[node_id or node.ip] = query
+        query.begin(node.ip, replication_port(self.state.config, node))
 
     def stop(self) -> None:
         for query in self._queries.values():
@@ -84,7 +94,7 @@ class Poll(QueryListener):
                 report = parse_report(reply.decode())
             except ValueError:
                 return
-            if report.node_id == query.node_id:
+            if query.node_id in (report.node_id, "") and report.node_id in self._asked_ids:
                 self.reports[report.node_id] = report
         self.member.settle(now_ms)
 
