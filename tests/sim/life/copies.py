@@ -40,7 +40,7 @@ class Copies:
         # The Pods that have ended because a person deleted them, or that were already leaving at a crash.
         self._deleted: set[str] = set()
         self._read: dict[Audit, tuple[int, int]] = {}
-        self._accepted_ms = 0  # When the person last accepted a warning.
+        self._deletions_ms: dict[str, list[int]] = {}  # When the person has run each `delete pod`.
 
     def sample(self) -> None:
         self.check()
@@ -134,14 +134,17 @@ class Copies:
             return  # A Pod's name can be reused, so nobody follows an outdated hint.
         self._read[audit] = reading
         for command, has_warning in commands_in(cluster.blockers()):
-            waited_ms = min(calm_ms, self.world.now_ms - self._accepted_ms)
-            if has_warning and waited_ms < PATIENCE_MS and not cluster.holds("Stalled"):
+            if has_warning and calm_ms < PATIENCE_MS and not cluster.holds("Stalled"):
                 continue
+            # Each new Pod may replay a slow write, so a person waits longer before each further deletion.
+            earlier_ms = self._deletions_ms.setdefault(command, []) if "delete pod" in command else []
+            if earlier_ms and self.world.now_ms < earlier_ms[-1] + PATIENCE_MS * len(earlier_ms):
+                continue
+            earlier_ms.append(self.world.now_ms)
             self.check()
             if run_kubectl(cluster.kubernetes, command):
                 log.info("a person runs kubectl %s", command)
                 if has_warning:
-                    self._accepted_ms = self.world.now_ms
                     self._forget_vanished()
                 if has_warning or command.startswith("taint"):
                     audit.note_destruction()
