@@ -96,7 +96,7 @@ class Invariants:
             assert cluster.state.gates & GATE_AWAITING, f"{address} takes data commands without a role"
             assert not cluster.bus.header(0).slots or cluster.topology.myself.is_replica
         self._one_owner(address, cluster)
-        if address in self.newest and cluster.synchronous.takeover.successor:
+        if cluster.synchronous.takeover.successor:  # Its proof can rest on files, without a sync.
             self._nominees.add(cluster.synchronous.takeover.successor)
         seen = Seen(host, cluster)
         before = self._seen.get(address)

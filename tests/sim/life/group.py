@@ -105,6 +105,7 @@ class Promotion:
     safe: set[Write]  # on all members of the promoted site
     at_stake: set[Write]  # at the old primary
     owners: dict[Journal, int | None] = field(default_factory=dict)  # when the promotion was done
+    kept: set[Write] = field(default_factory=set)  # at the same time, because later faults can lose more
     is_decided: bool = False
     ended_ms: int = NEVER  # when all sites had the same primary again
 
@@ -219,6 +220,7 @@ class Group:
             if row.get("request") == promotion.request and row["result"] != "Accepted":
                 promotion.is_decided = True
                 promotion.owners = {one: site.owner_of(one) for one in site.clients.journals}
+                promotion.kept = site.stored()
                 self.name_primary(site if site.status["primary"] == site.name else self.primary)
             return
         terms = {(one.status.get("primary"), one.status.get("epoch")) for one in self.sites}

@@ -30,7 +30,7 @@ def end_group(life: Life, group: Group) -> None:
     writes = [write for own in lost.values() for write in own]
     _check_losses(group, writes)
     for promotion in group.promotions:
-        _check_prefix(promotion, lost)
+        _check_prefix(promotion)
     ending.check_copies_named(group.primary, writes)
     for site in [one for one in group.sites if one not in group.have_lacked]:
         site.audit.check_no_false_alarm(histories)
@@ -99,7 +99,7 @@ def _check_losses(group: Group, lost: list[Write]) -> None:
             raise Violation("unreported loss", f"DataLost is false at every site without {write}")
 
 
-def _check_prefix(promotion: Promotion, lost: dict[Journal, list[Write]]) -> None:
+def _check_prefix(promotion: Promotion) -> None:
     """Compare the journals that one process has written, and that one shard of the new primary has got."""
     last_kept_ms: dict[object, int] = {}
     missing = []
@@ -107,7 +107,7 @@ def _check_prefix(promotion: Promotion, lost: dict[Journal, list[Write]]) -> Non
         for write in promotion.at_stake.intersection(journal.acknowledged):
             if int(write.member.split(".")[2]) != owner:
                 continue
-            if write in lost[journal]:
+            if write not in promotion.kept:
                 missing.append(write)
             else:
                 last_kept_ms[write.process] = max(write.sent_ms, last_kept_ms.get(write.process, 0))
