@@ -378,12 +378,13 @@ class Migrations(Coordinator):
         self._is_prepared = True
         if not self.state.replication.is_standby:  # The primary site continues a standby's imports.
             self.end_inherited_imports(now_ms)
-        if self._has_restarted:  # No election has raised this master's epoch.
+        if self._has_restarted:
             self._forget_takings(now_ms)
-            topology = self.topology
-            epochs = [one.epoch for one in topology.takings.values() if one.mask & ~topology.myself.slots]
-            if epochs:
-                self._claim_epoch = self.context.reserve_epoch(max(epochs))
+        myself = self.topology.myself
+        epochs = [one.epoch for one in self.topology.takings.values() if one.mask & ~myself.slots]
+        # No election raises the epoch at a restart, or when the operator promotes a replica without slots.
+        if epochs and (self._has_restarted or myself.config_epoch <= max(epochs)):
+            self._claim_epoch = self.context.reserve_epoch(max(epochs))
         self._prepared_offset = self.state.replication.offset
 
     def _may_prepare(self) -> bool:
