@@ -203,7 +203,7 @@ def _start_moves(
     moves = []
     for move in journal.moves:
         if move.state is MigrationState.WAITING and move.failures > FAILURES_TOLERATED:
-            draft.block(_failure_blocker(move))
+            draft.block(_failure_blocker(spec, view, move))
         may_begin = (
             move.state is MigrationState.WAITING
             and (move.source, move.target) in written
@@ -273,7 +273,19 @@ def _unseen(view: ClusterView) -> tuple[str, ...]:
     return (*view.unseen, *(why for shard in view.shards for why in shard.missing_copies))
 
 
-def _failure_blocker(move: PlannedMigration) -> Blocker:
+def _headroom_blocker(shortfall: str) -> Blocker:
+    return Blocker(
+        BlockerReason.NO_HEADROOM,
+        shortfall,
+        "Delete keys, raise the memory limit in spec.resources, or keep more shards in spec.shards. "
+        "Several shards need the topology Cluster.",
+    )
+
+
+def _failure_blocker(spec: ClusterSpec, view: ClusterView, move: PlannedMigration) -> Blocker:
+    """Name the lack of memory if the data has grown since the plan was made."""
+    if shortfall := headroom_shortfall(view, {(move.source, move.target): move.slots}, spec):
+        return _headroom_blocker(shortfall)
     return Blocker(
         BlockerReason.MOVE_FAILS,
         f"The migration of {move} failed {move.failures} times: {move.message}",
@@ -352,14 +364,7 @@ def _plan_moves(
             return _record_rebalance(view, journal, request, "Refused", full, draft, now_s)
         if not _needs_placement(view):
             return journal  # The autoscaler adds shards instead.
-        draft.block(
-            Blocker(
-                BlockerReason.NO_HEADROOM,
-                full,
-                "Delete keys, raise the memory limit in spec.resources, or keep more shards in spec.shards. "
-                "Several shards need the topology Cluster.",
-            )
-        )
+        draft.block(_headroom_blocker(full))
         return journal
     keys = {one.slot: one.keys for one in stats}
     rows = tuple(

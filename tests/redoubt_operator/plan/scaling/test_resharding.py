@@ -339,6 +339,18 @@ def test_lesson_05_scale_in_without_headroom_is_refused_with_numbers():
     assert blockers(world) == {}
 
 
+def test_a_migration_that_fails_after_the_data_has_grown_names_the_lack_of_headroom():
+    world = running({"shards": 2})
+    world.moves_fail = True
+    world.edit(shards=1)
+    until(world, lambda: "MoveFails" in blockers(world), rounds=120)
+    for host in world.hosts.values():
+        host.server.sample = Sample(world.now_s, 100 * 2**20, 138 * 2**20)
+    until(world, lambda: "NoHeadroom" in blockers(world), rounds=120)
+    assert "uses 100.0 MiB and would receive 100.0 MiB." in blockers(world)["NoHeadroom"]
+    assert "MoveFails" not in blockers(world)
+
+
 def test_headroom_includes_writes_since_the_last_scrape():
     world = running({"shards": 2})
     world.key_bytes = 800 * 1024  # 78 MiB a shard: one would do, both do not fit
