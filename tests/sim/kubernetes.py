@@ -257,9 +257,12 @@ class Kubernetes:
         node = machine.name
         self.nodes[node] = machine
         pod = replace(pod_of(manifest, self._serial, self.world.now_ms / 1000), node=node)
-        placed = Placed(pod, address, self.volumes[pod.claim][1] if pod.claim else {})
+        placed = Placed(pod, address, self.volumes[pod.claim][1] if pod.claim in self.volumes else {})
         self.pods[pod.name] = placed
-        if pod.claim and self.pinned is not None:
+        if pod.claim and pod.claim not in self.volumes:  # A replaced leader's plan can be that old.
+            placed.pod = replace(pod, node="", unschedulable=f'persistentvolumeclaim "{pod.claim}" not found')
+            placed.is_held = True
+        elif pod.claim and self.pinned is not None:
             placed.pod = replace(pod, node=self.pinned.setdefault(pod.claim, node))
             if self.volumes[pod.claim][0].uid in self.stranded():
                 placed.pod = replace(pod, node="", unschedulable="volume node affinity conflict")
