@@ -127,15 +127,16 @@ class Invariants:
             return
         myself = cluster.topology.myself
         claims = self.owners.setdefault(myself.config_epoch, {})
-        if claims.get(myself.node_id) == myself.slots:
+        claimed = myself.slots & ~cluster.topology.granted()
+        if claims.get(myself.node_id) == claimed:
             return
         for node_id, slots in claims.items():
             if node_id != myself.node_id and self._may_return(node_id):
-                overlap = slots & myself.slots
+                overlap = slots & claimed
                 assert not overlap, (
                     f"{address} and node {node_id} own one slot under epoch {myself.config_epoch}"
                 )
-        claims[myself.node_id] = claims.get(myself.node_id, 0) | myself.slots
+        claims[myself.node_id] = claims.get(myself.node_id, 0) | claimed
 
     def _may_return(self, node_id: str) -> bool:
         """Return whether a node runs or could start from a disk. Otherwise its epochs no longer count."""

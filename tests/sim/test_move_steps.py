@@ -138,6 +138,34 @@ def test_a_plain_cluster_fails_over_in_the_middle_of_a_move(seed: int, who: str)
         end(stage)
 
 
+@pytest.mark.parametrize("restarts", [1, 2], ids=["the target's epoch", "a higher epoch"])
+def test_a_restarted_source_does_not_hold_granted_slots_under_its_new_epoch(restarts: int) -> None:
+    stage = Moving(0, 2, 1, appendonly="yes", appendfsync="always")
+    stage.back_after_ms = 5
+    stage.begin_work()
+    stage.world.run(100)
+    stage.move()
+    source, target = stage.head_of(0), stage.head_of(1)
+    stage.wait_moved()
+    assert stage.cluster(source).topology.grants
+    for address in stage.members[1]:
+        stage.world.freeze(address)
+    for _ in range(restarts):
+        for address in stage.members[0]:
+            stage.world.kill(address)
+        stage.world.run(500)
+        seen = stage.cluster(source).topology.myself.config_epoch
+        stage.must(source, "REDOUBT", "ROLE", "MASTER", seen, stage.lease, "FORCE-NEWEST")
+        stage.world.run(100)
+    epochs = [stage.cluster(one).topology.myself.config_epoch for one in (source, target)]
+    assert epochs[0] >= epochs[1]
+    for address in stage.members[1]:
+        stage.world.thaw(address)
+    stage.slow_down()
+    stage.verify()
+    assert stage.is_moved(1, mask_of_ranges([RANGE]))
+
+
 @pytest.mark.parametrize(
     ("seed", "shape", "kind", "number", "who"),
     [

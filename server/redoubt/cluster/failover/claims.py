@@ -96,7 +96,7 @@ class SlotClaims:
         if claimed == claimant.slots:
             return None  # a slot has only one owner in the topology
         for node in self.topology.owners_of(claimed):
-            if node is not claimant and held_since(node, epoch + 1) & claimed:
+            if node is not claimant and held_since(self.topology, node, epoch + 1) & claimed:
                 return node
         return None
 
@@ -105,7 +105,7 @@ class SlotClaims:
         message = self.bus.header(messages.UPDATE)
         message.about = owner.node_id
         message.about_epoch = owner.config_epoch
-        message.about_slots = held_since(owner, owner.config_epoch)
+        message.about_slots = held_since(self.topology, owner, owner.config_epoch)
         self.bus.send_to(receiver, message, now_ms)
 
     def update_candidate(self, candidate: ClusterNode, message: Message, now_ms: int) -> None:
@@ -203,7 +203,7 @@ class SlotClaims:
             if source is not claimant and not source.shard_id == claimant.shard_id != "":
                 won &= ~(1 << slot)
         for node in self.topology.owners_of(won):
-            won &= ~held_since(node, epoch)
+            won &= ~held_since(self.topology, node, epoch)
         return won
 
     # Epochs.
@@ -254,11 +254,16 @@ def confirm(node: ClusterNode, epoch: int, claimed: int) -> None:
         node.unclaimed &= ~claimed
 
 
-def held_since(node: ClusterNode, epoch: int) -> int:
+def held_since(topology: Topology, node: ClusterNode, epoch: int) -> int:
     """Return the slots that a node holds under `epoch` or a higher epoch."""
     if node.config_epoch < epoch:
         return 0
-    return node.slots & ~node.unclaimed if node.unclaimed and node.unclaimed_epoch < epoch else node.slots
+    held = node.slots & ~node.unclaimed if node.unclaimed and node.unclaimed_epoch < epoch else node.slots
+    if node is topology.myself:  # A restarted source has a new epoch, under which it claims no granted slot.
+        for grant in topology.grants.values():
+            if grant.epoch < epoch:
+                held &= ~grant.mask
+    return held
 
 
 def is_outdated_header(sender: ClusterNode, master: ClusterNode, now_ms: int) -> bool:

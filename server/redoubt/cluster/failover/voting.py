@@ -184,7 +184,8 @@ class Voter:
             return "this shard's previous master may already have voted"
         for node in topology.nodes.values():
             # The candidate inherits any later claim of its own failed master.
-            if node is not master and held_since(node, message.config_epoch + 1) & message.slots:
+            held = held_since(self.topology, node, message.config_epoch + 1)
+            if node is not master and held & message.slots:
                 return "a claimed slot has an owner with a higher config epoch"
         return "" if is_forced else voter_objection(self.state, master, message.offset)
 
