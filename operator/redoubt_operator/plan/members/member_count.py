@@ -43,7 +43,7 @@ def members_wanted(spec: ClusterSpec, view: ClusterView, shard: Shard) -> int:
         return 0
     wanted = _regular_members(spec, view, shard)
     if shard.is_synchronous:
-        wanted = max(wanted, _members_for_proof(spec, shard))
+        wanted = max(wanted, _members_for_proof(shard))
     elif shard.master is None:
         wanted = max(wanted, _members_for_volumes(shard, shard.claims))
     return wanted
@@ -52,10 +52,10 @@ def members_wanted(spec: ClusterSpec, view: ClusterView, shard: Shard) -> int:
 def _members_for_volumes(shard: Shard, claims: Iterable[Claim]) -> int:
     """Return the member count at which each of these volumes has a Pod.
 
-    Without a master, no rolling update replaces the members that have none of the volumes.
+    While the shard waits, no rolling update replaces the members that have none of the volumes.
     """
     usable = {one.name for one in claims if not one.is_terminating}
-    if shard.master is not None or not shard.unmounted:
+    if not shard.unmounted:
         return len(usable)
     return len(usable) + sum(one.pod.claim not in usable for one in shard.staying)
 
@@ -82,16 +82,23 @@ def _will_leave(view: ClusterView, server: Server) -> bool:
     return must_be_replaced(view, server) or (host is not None and host.is_drifted)
 
 
-def _members_for_proof(spec: ClusterSpec, shard: Shard) -> int:
-    """Return how many volumes need a Pod while a synchronous shard waits for a member, or else 0."""
+def _needs_every_volume(shard: Shard) -> bool:
+    """Return whether the shard waits for a member that any volume may hold, whatever spec.storage says.
+
+    No member is forgotten until every volume has been read, and no volume is deleted until the shard serves.
+    """
     master = shard.master
-    claims = shard.claims
-    if master is not None and master.status is not None:
-        if set(master.status.missing_ids) <= {one.node_id for one in shard.servers}:
-            return 0
-        claims = tuple(one for one in claims if matches_storage(spec, one))
+    if master is None or master.status is None:
+        return True
+    return not set(master.status.missing_ids) <= {one.node_id for one in shard.servers}
+
+
+def _members_for_proof(shard: Shard) -> int:
+    """Return how many volumes need a Pod while a synchronous shard waits for a member, or else 0."""
+    if not _needs_every_volume(shard):
+        return 0
     stuck = {one.pod.claim for one in shard.servers if one.pod.is_terminating}
-    return _members_for_volumes(shard, (one for one in claims if one.name not in stuck))
+    return _members_for_volumes(shard, (one for one in shard.claims if one.name not in stuck))
 
 
 def is_outdated(view: ClusterView, server: Server) -> bool:
@@ -152,8 +159,7 @@ def create_missing_pods(
             for claim in shard.claims
             if claim.name not in mounted
             and not claim.is_terminating
-            # Without a master, a volume of another StorageClass may hold the only copy.
-            and (shard.master is None or matches_storage(spec, claim))
+            and (_needs_every_volume(shard) or matches_storage(spec, claim))
         ),
         key=lambda claim: claim.serial if claim.serial is not None else 0,
     )
