@@ -401,6 +401,7 @@ class Outage:
     ended_at_s: float | None
     from_pod: str = ""
     to_pod: str = ""
+    from_epoch: int = 0  # While the outage lasts, the config epoch under which `from_pod` has served.
 
 
 @dataclass(frozen=True, slots=True)

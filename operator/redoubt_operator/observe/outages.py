@@ -13,7 +13,7 @@ discarded. Times are Unix seconds.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import Final
 
 from redoubt_operator.model.observation import (
@@ -93,10 +93,17 @@ class Outages:
         masters = _serving_masters(seen, seen.pods, now_s)
         for shard in sorted(set(self._serving) | set(masters)):
             found = masters.get(shard)
-            if found is None:
+            if found is None or self._is_replaced(seen, shard, found):
                 self._open(seen, shard, now_s)
             else:
                 self._close(seen, shard, found, now_s)
+
+    def _is_replaced(self, seen: Observation, shard: int, found: _Serving) -> bool:
+        """Return whether a master precedes the last known one, which still exists but does not answer."""
+        last = self._serving.get(shard)
+        if last is None or last.config_epoch <= found.config_epoch:
+            return False
+        return any(one.pod_uid == last.pod_uid and isinstance(one.status, Unknown) for one in seen.members)
 
     def _drop_drained(self, seen: Observation, pods: tuple[Pod, ...]) -> None:
         """Forget masters that have migrated all their slots away. Their shards have no outage."""
@@ -112,11 +119,13 @@ class Outages:
                     del self._outages[shard]
 
     def _open(self, seen: Observation, shard: int, now_s: float) -> None:
-        lasting = self._outages.get(shard)
-        began_at_s, _ = _period(seen, self._serving[shard], self._ended.get(shard), now_s)
+        lasting, last = self._outages.get(shard), self._serving[shard]
+        began_at_s, _ = _period(seen, last, self._ended.get(shard), now_s)
         if lasting is not None and lasting.ended_at_s is None:
             began_at_s = min(began_at_s, lasting.began_at_s)
-        self._outages[shard] = Outage(shard, began_at_s, None, from_pod=self._serving[shard].pod)
+        self._outages[shard] = Outage(
+            shard, began_at_s, None, from_pod=last.pod, from_epoch=last.config_epoch
+        )
 
     def _close(self, seen: Observation, shard: int, found: _Serving, now_s: float) -> None:
         before = self._serving.get(shard)
@@ -132,7 +141,7 @@ class Outages:
         if is_open:
             assert lasting is not None
             began_at_s = min(began_at_s, lasting.began_at_s)
-            self._outages[shard] = replace(lasting, began_at_s=began_at_s, ended_at_s=now_s, to_pod=found.pod)
+            self._outages[shard] = Outage(shard, began_at_s, now_s, lasting.from_pod, found.pod)
         elif before.pod_uid != found.pod_uid or closed_at_s is not None:
             # The master changed between two observations. A switchover closes no connection beforehand.
             self._outages[shard] = Outage(shard, began_at_s, ended_at_s, before.pod, found.pod)

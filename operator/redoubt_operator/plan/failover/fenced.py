@@ -48,18 +48,21 @@ def without_replaced_masters(view: ClusterView, now_s: float) -> Observation:
     No exclusion records a failover after an exit or an election. If the successor then becomes unreachable,
     the tie-breaker would exclude it and release the old master from its witnesses.
     """
-    replaced = [shard.master for shard in view.shards if shard.master and _has_absent_successor(shard)]
+    replaced = [shard.master for shard in view.shards if shard.master and _has_absent_successor(view, shard)]
     return _without(view, replaced, Unknown(REPLACED, now_s))
 
 
-def _has_absent_successor(shard: Shard) -> bool:
+def _has_absent_successor(view: ClusterView, shard: Shard) -> bool:
+    # A failover does not wait for the status, so the operator may have seen a later master than it has stored.
+    seen = [(one.from_epoch, one.from_pod) for one in view.seen.outages if one.shard == shard.index]
+    last_epoch, last_pod = max([(shard.last_master_epoch, shard.last_master), *seen], key=lambda one: one[0])
     master = shard.master
-    successor = next((one for one in shard.servers if one.pod.name == shard.last_master), None)
+    successor = next((one for one in shard.servers if one.pod.name == last_pod), None)
     if master is None or master.status is None or successor is None or successor is master:
         return False
     epoch = master.status.config_epoch
     if successor.status is None:
-        return successor.state is not ServerState.LOST and shard.last_master_epoch > epoch
+        return successor.state is not ServerState.LOST and last_epoch > epoch
     return successor.status.slots_at_boot > 0 and successor.status.config_epoch > epoch
 
 
