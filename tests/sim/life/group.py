@@ -107,6 +107,7 @@ class Promotion:
     owners: dict[Journal, int | None] = field(default_factory=dict)  # when the promotion was done
     kept: set[Write] = field(default_factory=set)  # at the same time, because later faults can lose more
     is_decided: bool = False
+    refusing: set[str] = field(default_factory=set)  # The sites that need a resync afterwards.
     ended_ms: int = NEVER  # when all sites had the same primary again
 
 
@@ -176,9 +177,12 @@ class Group:
     def end_stuck_switchover(self) -> None:
         """Follow the hint for a switchover whose old primary site has lost its data."""
         for site in self.sites:
-            is_promoting = site.cluster.condition("PrimarySiteApplied")["reason"] == "Promoting"
-            has_loss = any(one.cluster.holds("DataLost") for one in self.sites if one is not site)
-            if is_promoting and has_loss and site.status["primary"] == site.name and not self.is_forcing():
+            others = [one.cluster for one in self.sites if one is not site and one.cluster.holds("DataLost")]
+            reason = site.cluster.condition("PrimarySiteApplied")["reason"]
+            is_promoting = reason == "Promoting" and site.status["primary"] == site.name
+            advice = f"site {site.name} is the standby of this site, which has lost its data"
+            is_advised = any(advice in one["evidence"] for cluster in others for one in cluster.blockers())
+            if others and (is_promoting or (is_advised and site is self.primary)) and not self.is_forcing():
                 self.force(site)
 
     def _sample(self) -> None:
@@ -243,9 +247,23 @@ class Group:
             cluster = site.cluster
             for blocker in cluster.blockers() if cluster.holds("Stalled") else ():
                 if ANNOTATION_RESYNC in blocker["hint"]:
-                    if self.exposed_ms <= self._calm_ms:
+                    if self.exposed_ms <= self._calm_ms and not self._has_replaced_shard(site):
                         raise Violation("standby", f"site {site.name} needs a person: {blocker['evidence']}")
                     cluster.annotate(ANNOTATION_RESYNC, str(self.world.now_ms // RESYNC_EVERY_MS))
+
+    def _has_replaced_shard(self, site: Site) -> bool:
+        """Return whether a forced promotion has revived a shard that this site had removed and added again.
+
+        The site cannot tell the revived shard from one that has lost its data, so it must refuse.
+        """
+
+        def shards(one: Site, is_added: bool) -> set[int]:
+            records = (host.node.state.sites.site.record for host in self._hosts([one]) if host.node)
+            return {record.shard for record in records if record and record.is_added == is_added}
+
+        if self.promotions and shards(site, True) & shards(self.primary, False):
+            self.promotions[-1].refusing.add(site.name)  # The blocker outlasts the resync by a reconcile.
+        return bool(self.promotions) and site.name in self.promotions[-1].refusing
 
     def check_one_writer(self, world: World) -> None:
         """Call this after every event."""

@@ -225,6 +225,8 @@ class Migration:
             note_exit(self._pod, follower.exit_code, self._report)
             self._follower = None
             kubernetes.changes += 1
+            if follower.exit_code == 0:
+                self._check_cutover("the migration Pod has succeeded")
         if self._follower is None and pod is not None and "status" not in pod:
             self._pod, self._follower = pod, self._run(local_arguments(pod, self._report) + self._replace)
             self._replace = []
