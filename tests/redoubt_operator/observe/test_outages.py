@@ -47,11 +47,20 @@ def test_an_outage_after_a_kill_lasts_from_the_disconnect_to_the_new_master() ->
     outages.update(seen(a=serving(0, 100), b=replica()), 100)
     assert outages.connection_closed("a", 130.0)
     outages.update(seen(a=GONE, b=replica()), 130.1)
-    assert outages.all() == (Outage(0, 130.0, None, "cache-a"),)
+    assert outages.all() == (Outage(0, 130.0, None, "cache-a", from_epoch=1),)
     assert outages.requeue_s(130.1) == POLL_INTERVAL_S
     outages.update(seen(a=GONE, b=serving(0, 130.7, epoch=2)), 130.7)
     assert outages.all() == (Outage(0, 130.0, 130.7, "cache-a", "cache-b"),)
     assert outages.requeue_s(130.7) is None
+
+
+def test_an_earlier_master_ends_an_outage_only_once_its_successor_is_gone() -> None:
+    outages = Outages()
+    outages.update(seen(a=GONE, b=serving(0, 100, epoch=2)), 100)
+    outages.update(seen(a=serving(0, 101), b=GONE), 101)
+    assert outages.all() == (Outage(0, 101, None, "cache-b", from_epoch=2),)
+    outages.update(seen(a=serving(0, 102)), 102)
+    assert outages.all() == (Outage(0, 101, 102, "cache-b", "cache-a"),)
 
 
 def test_end_of_a_replicas_link_is_no_outage() -> None:

@@ -53,7 +53,7 @@ def without_replaced_masters(view: ClusterView, now_s: float) -> Observation:
 
 
 def _has_absent_successor(view: ClusterView, shard: Shard) -> bool:
-    # A failover does not wait for the status, so the operator may have seen a later master than it has stored.
+    # A failover does not wait for the status, so the operator may know a later master than it has stored.
     seen = [(one.from_epoch, one.from_pod) for one in view.seen.outages if one.shard == shard.index]
     last_epoch, last_pod = max([(shard.last_master_epoch, shard.last_master), *seen], key=lambda one: one[0])
     master = shard.master
