@@ -91,7 +91,8 @@ def switch_sites(life: Life, step: Step) -> None:
     """Make the standby the primary site for a time. The failback may interrupt the switchover."""
     standby = life.standby
     assert standby is not None
-    if standby.primary == PRIMARY:
+    # A drift leaves the clocks apart for good, and a switchover needs clocks that agree within a second.
+    if standby.primary == PRIMARY and not any(one.drift_percent for one in life.disturbances.history):
         life.disturbances.begin(step, Disturbance(Effect.CLOSED, on_end=lambda: standby.choose(PRIMARY)))
         standby.choose(STANDBY)
 

@@ -59,7 +59,8 @@ def lose_packets(life: Life, step: Step, victim: Placed) -> None:
 
 
 def drift(life: Life, step: Step, victim: Placed) -> None:
-    on_machines(life, step, victim, Effect.MILD, drift_percent=step.number("percent", 5))
+    if all(one.step.name != "switch-sites" for one in life.disturbances.history):  # See `switch_sites`.
+        on_machines(life, step, victim, Effect.MILD, drift_percent=step.number("percent", 5))
 
 
 def isolate(life: Life, step: Step, victim: Placed) -> None:

@@ -26,6 +26,7 @@ from redoubt.follow.write_fence import UNREACHABLE_REPLICA_COUNT
 from redoubt.toolkit.transfer.error_hints import COPY_ANYWAY
 from redoubt_operator.model.names import restore_pod_name
 from redoubt_operator.model.timestamps import rfc3339
+from redoubt_operator.observe.projection import job_report
 from redoubt_operator.plan.backup.lost_result import KEEP_HINT
 from redoubt_operator.plan.core.conditions import ANNOTATION_ACKNOWLEDGE_LOSS
 from testbed.simulator.programs import Program
@@ -225,7 +226,7 @@ class Migration:
             note_exit(self._pod, follower.exit_code, self._report)
             self._follower = None
             kubernetes.changes += 1
-            if follower.exit_code == 0:
+            if follower.exit_code == 0 and job_report(self._report.read_text()).get("step") != "Stopped":
                 self._check_cutover("the migration Pod has succeeded")
         if self._follower is None and pod is not None and "status" not in pod:
             self._pod, self._follower = pod, self._run(local_arguments(pod, self._report) + self._replace)
