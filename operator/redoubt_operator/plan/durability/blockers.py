@@ -9,6 +9,7 @@ from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.conditions import DurabilityHealthy
 from redoubt_operator.model.names import ANNOTATION_ACCEPT_DATA_LOSS
 from redoubt_operator.plan.core.conditions import age_s, unavailable_s
+from redoubt_operator.plan.core.deletion_hints import TAINT
 from redoubt_operator.plan.core.draft import Blocker, Draft
 from redoubt_operator.plan.core.messages import sentences
 from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Shard
@@ -73,6 +74,11 @@ def _promotion_unproven(view: ClusterView, shard: Shard, evidence: str, now_s: f
     meta = view.seen.meta
     hint = sentences(
         "" if shard.is_complete else "Recover the missing members.",
+        *(
+            f"If node {node} is shut down, first run `kubectl taint node {node} {TAINT}`. The operator then "
+            "replaces its members, and the shard may resume without a loss."
+            for node in sorted({one.pod.node for one in shard.unreachable if one.pod.node})
+        ),
         f"Warning: `kubectl annotate rdc/{meta.name} -n {meta.namespace} --field-manager=redoubt --overwrite "
         f'{ANNOTATION_ACCEPT_DATA_LOSS}="{shard.index} $(date +%s)"` resumes the shard, and loses any '
         "writes that the newest reachable copy lacks.",

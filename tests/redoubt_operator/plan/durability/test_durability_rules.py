@@ -140,6 +140,19 @@ def test_a_master_that_waits_for_a_replica_explains_how_to_give_up_a_lost_node(w
     assert "node.kubernetes.io/out-of-service" in blocker["hint"]
 
 
+@pytest.mark.parametrize("is_silent", [True, False])
+def test_an_unproven_shard_offers_the_taint_only_for_an_unreachable_member(world: World, is_silent) -> None:
+    if is_silent:
+        world.hosts[MASTER].is_silent = True
+    else:
+        world.kill(MASTER)
+    for _ in range(3):
+        world.now_s += 10
+        planned(world, FIRST, SECOND, **UNPROVEN)
+    (hint,) = [one["hint"] for one in world.status["blockers"] if one["reason"] == "PromotionUnproven"]
+    assert ("kubectl taint node" in hint.partition("Warning:")[0]) == is_silent
+
+
 def test_the_metric_has_only_the_current_states() -> None:
     metrics = Metrics()
     metrics.durability.set(Key("ns", "demo"), {0: "Blocked", 1: "Synchronous"})
