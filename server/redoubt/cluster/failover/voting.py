@@ -182,12 +182,22 @@ class Voter:
         is_new = self.master_since_ms > 0 and now_ms - self.master_since_ms < ELECTION_MS
         if is_new and not is_forced and not topology.voter_ids:
             return "this shard's previous master may already have voted"
+        if not is_forced and self._may_have_successor(master):
+            return "another replica may have been promoted while this node was down"
         for node in topology.nodes.values():
             # The candidate inherits any later claim of its own failed master.
             held = held_since(self.topology, node, message.config_epoch + 1)
             if node is not master and held & message.slots:
                 return "a claimed slot has an owner with a higher config epoch"
         return "" if is_forced else voter_objection(self.state, master, message.offset)
+
+    def _may_have_successor(self, master: ClusterNode) -> bool:
+        """Return whether this restarted master is the only voter, and has not heard from all its replicas.
+
+        While the only voter is down, the operator promotes without a vote, and no other voter learns of that.
+        """
+        is_only_voter = master is self.topology.myself and not self.topology.other_voters()
+        return is_only_voter and any(not replica.heard_ms for replica in master.replicas)
 
     def _has_newer_list(self, message: Message) -> bool:
         """Return whether the candidate may count other voters than this node.
