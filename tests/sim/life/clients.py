@@ -266,7 +266,8 @@ class Clients:
     ) -> None:
         last = replies[-1][-1] if isinstance(replies[-1], list) and replies[-1] else replies[-1]
         if not write.is_atomic:
-            write.has_changed_key = isinstance(replies[-2], (bytes, int, list)) or _is_ok(replies[-2])
+            has_changed = isinstance(replies[-2], (bytes, int, list)) or _is_ok(replies[-2])
+            write.has_changed_key = has_changed or (None if write.attempts > 1 else False)
         if isinstance(last, int):
             write.position, write.member, write.process = last, connection.address, connection.process
             write.acknowledged_ms = self.world.answered_ms.get(connection.end, self.world.now_ms)

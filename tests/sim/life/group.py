@@ -228,8 +228,18 @@ class Group:
                 self.name_primary(site if site.status["primary"] == site.name else self.primary)
             return
         terms = {(one.status.get("primary"), one.status.get("epoch")) for one in self.sites}
-        if len(terms) == 1 and not any(map(self._accepts_writes, self._hosts(self.standbys()))):
+        if len(terms) == 1 and all(map(self._has_stood_down, self.standbys())):
             promotion.ended_ms = self.world.now_ms
+
+    def _has_stood_down(self, site: Site) -> bool:
+        """A member that is down during a forced promotion returns as an isolated former primary."""
+        hosts = self._hosts([site])
+        states = [one.node.state for one in hosts if one.node is not None]
+        if len(states) < site.cluster.shards * (site.cluster.wanted.replicas + 1):
+            return False
+        terms = [one.sites.site.term for one in states if one.config.site_name]
+        is_known = all(term is None or term.primary != site.name for term in terms)
+        return is_known and not any(map(self._accepts_writes, hosts))
 
     def _withdraw_requests(self) -> None:
         """Withdraw a switchover that the operator ignores, or whose target first needs a resync."""
