@@ -14,6 +14,7 @@ from collections.abc import Callable
 from typing import Final
 
 from redoubt.data.keyspace.digest import dataset_digest
+from redoubt.persist.aof.log import AppendLog
 from redoubt.resp.replies import ErrorReply
 from tests.sim import linearizability, porcupine
 from tests.sim.life.audit import NOTICE_MS
@@ -204,12 +205,22 @@ def expose_damage(life: Life, histories: dict[Journal, bytes], saves: bool = Tru
     if layout.persistence != "none" and layout.durability in ("asynchronous", "fsync"):
         for address in cluster.addresses() if layout.persistence == "rdb" and saves else ():
             life.clients.ask(address, [[b"SAVE"]])
+        # Writes wait in memory during an fsync, and one that began on a slow disk can still be running.
+        reaches(
+            life, lambda: not any(_has_unwritten_log(life, one) for one in cluster.addresses()), NOTICE_MS
+        )
         perform(life, Step("kill", {"scope": "all"}))
     elif layout.replicas:
         perform(life, Step("kill"))
     else:
         return
     check_unchanged(life, histories, "the last restart")
+
+
+def _has_unwritten_log(life: Life, address: str) -> bool:
+    host = life.world.hosts.get(address)
+    log = host.node.state.log if host is not None and host.node is not None else None
+    return isinstance(log, AppendLog) and log.writer.pending_bytes > 0
 
 
 def check_unchanged(life: Life, histories: dict[Journal, bytes], cause: str) -> None:
