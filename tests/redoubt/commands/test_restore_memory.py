@@ -13,6 +13,7 @@ from testbed.pods.member import Member
 from testbed.pods.profile import pod_profile
 from testbed.pods.shard import serve_all_slots
 from tests.redoubt.harness import Harness
+from tests.redoubt.twins import needs_system_allocator
 
 
 @pytest.fixture
@@ -32,6 +33,7 @@ def bloom_payload(size_bytes, is_random):
     return dump(value)
 
 
+@needs_system_allocator
 @pytest.mark.process
 @pytest.mark.slow
 def test_a_filter_that_fits_beside_its_payload_is_restored(pod):
@@ -40,6 +42,7 @@ def test_a_filter_that_fits_beside_its_payload_is_restored(pod):
     assert pod.must("MEMORY", "USAGE", "k") > 30_000_000
 
 
+@needs_system_allocator
 @pytest.mark.process
 @pytest.mark.slow
 def test_a_short_payload_of_a_filter_that_does_not_fit_is_refused(pod):
@@ -50,6 +53,7 @@ def test_a_short_payload_of_a_filter_that_does_not_fit_is_refused(pod):
     assert pod.must("GET", "k") == b"old"
 
 
+@needs_system_allocator
 @pytest.mark.process
 @pytest.mark.slow
 @pytest.mark.skipif(not IS_PACKED, reason="only the compiled heap has a guard")
