@@ -105,6 +105,7 @@ bench-server: $(VENV)/.installed $(COMPILED_MARK)
 	@$(BIN)/python -u -m bench.vectors --write docs/reference/benchmarks.md
 	@$(BIN)/python -u -m bench.search --parts text,shards,overload,vectors --write docs/reference/benchmarks.md
 	@$(BIN)/python -m bench.chart
+	@$(BIN)/python -m bench.headlines
 
 bench-operator: $(VENV)/.installed $(COMPILED_MARK)
 	@$(BIN)/python -u -m bench.operator_times

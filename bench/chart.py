@@ -75,14 +75,20 @@ class Panel(NamedTuple):
     bars: list[Bar]
 
 
-def rows_in(page: str, title: str) -> list[dict[str, str]]:
-    """Return the rows of a section's first table, each with its cells by column."""
-    section = split_page(page, title)[1]
-    if "\n|" not in section:
+def tables_in(page: str, title: str) -> list[list[dict[str, str]]]:
+    """Return the tables of a section. A table is a list of rows, each with its cells by column."""
+    tables = []
+    for table in re.findall(r"(?:^\|.*\n)+", split_page(page, title)[1], re.M):
+        head, _, *rows = ([cell.strip() for cell in line.split("|")[1:-1]] for line in table.splitlines())
+        tables.append([dict(zip(head, row, strict=True)) for row in rows])
+    if not tables:
         raise SystemExit(f'The section "{title}" has no results. Run its benchmark with --write.')
-    lines = section[section.index("\n|") :].split("\n\n")[0].strip().splitlines()
-    head, _, *rows = ([cell.strip() for cell in line.split("|")[1:-1]] for line in lines)
-    return [dict(zip(head, row, strict=True)) for row in rows]
+    return tables
+
+
+def rows_in(page: str, title: str) -> list[dict[str, str]]:
+    """Return the rows of a section's first table."""
+    return tables_in(page, title)[0]
 
 
 def table_in(page: str, title: str) -> dict[str, dict[str, str]]:

@@ -11,7 +11,7 @@ from statistics import geometric_mean
 import pytest
 
 from bench import server
-from bench.chart import PAGE, rows_in
+from bench.chart import PAGE
 from bench.support.search.rows import Row, table
 
 RATIO = re.compile(r"\*\*(\d+\.\d\d)x\*\*")
@@ -61,22 +61,6 @@ def check_ratios(text: str) -> int:
 def test_the_published_ratios_follow_from_their_rows() -> None:
     page = PAGE.read_text()
     assert check_ratios(page) == len(RATIO.findall(page)) > 0
-
-
-@pytest.mark.parametrize("kind", ["single requests", "pipelined requests", "snapshots"])
-def test_the_readme_has_the_mean_and_the_worst_row_of_each_kind_of_work(kind: str) -> None:
-    rows = rows_in(PAGE.read_text(), "CPU time in a Pod")
-    ratios = [quotient_of(row) for row in rows if row["Redoubt µs"] and re.search(MEANS[kind], row["Work"])]
-    readme = (PAGE.parents[2] / "README.md").read_text()
-    [line] = [line for line in readme.splitlines() if line.startswith(f"| [CPU time of {kind}]")]
-    assert RATIO.findall(line) == [f"{geometric_mean(ratios):.2f}", f"{min(ratios):.2f}"]
-
-
-def test_the_readme_has_the_mean_and_the_worst_shape_of_the_capacity_benchmark() -> None:
-    ratios = [quotient_of(row) for row in rows_in(PAGE.read_text(), "Capacity")]
-    readme = (PAGE.parents[2] / "README.md").read_text()
-    [line] = [line for line in readme.splitlines() if f"#capacity), for {len(ratios)} shapes" in line]
-    assert RATIO.findall(line) == [f"{geometric_mean(ratios):.2f}", f"{min(ratios):.2f}"]
 
 
 @pytest.mark.parametrize("cell", ["**2.00x**", "**0.75x**", "**0.51x**", "0.50"])
