@@ -49,7 +49,7 @@ class Outcome:
     answers: tuple[Answer, ...]
     is_stranded: bool
     acknowledged: tuple[Message, ...] = ()
-    repeated_writes: int = 0
+    repeated: tuple[Message, ...] = ()
     lost_writes: int = 0
     due_messages: int = 0
     lost_messages: int = 0
@@ -57,6 +57,10 @@ class Outcome:
     @property
     def errors(self) -> list[str]:
         return [one.error for one in self.answers if one.error]
+
+    @property
+    def repeated_writes(self) -> int:
+        return len(self.repeated)
 
     @property
     def longest_s(self) -> float:

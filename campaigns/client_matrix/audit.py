@@ -32,5 +32,5 @@ def audited(outcome: Outcome, stored: Counter[str], subscriber: Subscriber) -> O
     sent = outcome.acknowledged
     if outcome.cell.pace == PUBLISHER:
         return replace(outcome, due_messages=len(subscriber.due(sent)), lost_messages=subscriber.lost(sent))
-    runs = [stored[one.text] for one in sent]
-    return replace(outcome, repeated_writes=sum(one > 1 for one in runs), lost_writes=runs.count(0))
+    repeated = tuple(one for one in sent if stored[one.text] > 1)
+    return replace(outcome, repeated=repeated, lost_writes=sum(not stored[one.text] for one in sent))

@@ -42,6 +42,8 @@ class LibraryLimit:
 # How each library reports a write that was in flight when its connection ended.
 NODE_REDIS_CLOSED: Final = "SocketClosedUnexpectedlyError|ECONNRESET|EPIPE"
 RUEIDIS_CLOSED: Final = "EOF|connection reset|broken pipe"
+GO_REDIS_CLOSED: Final = "^MOVED|EOF"
+GO_REDIS_EXPIRED: Final = f"{GO_REDIS_CLOSED}|write: connection timed out$"
 NOT_REDIRECTED: Final = ("occasional", PUBLISHER)  # PUBLISH has no key, so it never gets MOVED.
 LIBRARY_LIMITS: Final = (
     # A connection ends with its master's Pod, and these clients never repeat a write.
@@ -58,8 +60,10 @@ LIBRARY_LIMITS: Final = (
     # A topology refresh closes the connection to a node that has left the map, with any command in flight.
     LibraryLimit("Lettuce", "Cluster", "^RedisException: Connection closed$", 1),
     # go-redis cannot see that an idle TLS connection is closed, and spends its four attempts on finding out.
+    LibraryLimit("go-redis", "Cluster", GO_REDIS_CLOSED, 3, needs_tls=True, paces=("busy",)),
     # After 45 s of keepalive probes to a deleted Pod, the kernel reports a timeout instead of the close.
-    LibraryLimit("go-redis", "Cluster", "^MOVED|EOF|write: connection timed out$", 3, needs_tls=True),
+    # A busy client leaves no connection unused for that long.
+    LibraryLimit("go-redis", "Cluster", GO_REDIS_EXPIRED, 3, needs_tls=True, paces=("idle", *NOT_REDIRECTED)),
     # The default timeout of 250 ms includes the pause of a switchover, and reconnecting.
     LibraryLimit("valkey-glide", "Cluster", "TimeoutError", 3),
     LibraryLimit("valkey-glide", "Replicated", "TimeoutError", 3),
@@ -87,8 +91,8 @@ def without_timeouts(outcome: Outcome) -> Outcome:
     """Drop the durations and the timeouts of an outcome, which mean nothing on an overloaded machine."""
     answers = (Answer(0.0, "" if TIMEOUT.search(one.error) else one.error) for one in outcome.answers)
     # Some libraries send a write again after a timeout. The shortest such timeout is that of Jedis.
-    repeated = outcome.repeated_writes if outcome.longest_s < WAIT_S_MAX else 0
-    return replace(outcome, answers=tuple(answers), repeated_writes=repeated)
+    repeated = (one for one in outcome.repeated if one.answered_s - one.sent_s < WAIT_S_MAX)
+    return replace(outcome, answers=tuple(answers), repeated=tuple(repeated))
 
 
 def _explained(limit: LibraryLimit, outcome: Outcome) -> int:

@@ -8,7 +8,7 @@ from campaigns.client_matrix.application import Cell, Outcome
 from campaigns.client_matrix.audit import audited
 from campaigns.client_matrix.drivers import Answer
 from campaigns.client_matrix.events import EVENTS
-from campaigns.client_matrix.verdict import fault
+from campaigns.client_matrix.verdict import fault, without_timeouts
 from devcluster.workloads.subscriber import Message, Subscriber
 
 
@@ -52,3 +52,18 @@ def test_an_acknowledged_write_must_run_once(runs: int, expected: str) -> None:
     )
     counted = audited(outcome, Counter({"7;": runs}), Subscriber("127.0.0.1", ""))
     assert fault(EVENTS["scale-in"], counted) == expected
+
+
+@pytest.mark.parametrize(("pace", "expected"), [("idle", ""), ("occasional", ""), ("busy", "error")])
+def test_a_busy_client_has_no_expired_connection(pace: str, expected: str) -> None:
+    answer = Answer(0.2, "write tcp a->b: write: connection timed out")
+    outcome = Outcome(Cell("go-redis", "Cluster", True, pace), (answer,), is_stranded=False)
+    assert fault(EVENTS["surge-update"], outcome) == expected
+
+
+@pytest.mark.parametrize(("twice", "expected"), [("slow;", ""), ("quick;", "repeated")])
+def test_an_overloaded_machine_excuses_only_the_write_that_timed_out(twice: str, expected: str) -> None:
+    sent = (Message("slow;", 0.0, 2.5), Message("quick;", 3.0, 3.1))
+    outcome = Outcome(Cell("Jedis", "Cluster", False, "busy"), (Answer(2.5), Answer(0.1)), False, sent)
+    counted = audited(outcome, Counter(["slow;", "quick;", twice]), Subscriber("127.0.0.1", ""))
+    assert fault(EVENTS["scale-in"], without_timeouts(counted)) == expected
