@@ -29,8 +29,7 @@ from bench.support.platforms import platform
 from bench.support.report import WRITE_HELP, Report, where
 from bench.support.resharding_cluster import SHARDS, ProcessCluster
 from bench.support.servers import commands
-from campaigns.resharding import SPEC
-from devcluster.deployment import Deployment, Platform
+from devcluster.deployment import RESHARDING_SPEC, Deployment, Platform
 from devcluster.workloads.cluster_writer import ClusterWriter
 from devcluster.workloads.dataset import Dataset, reader
 from devcluster.workloads.shard_writer import ShardWriter
@@ -98,7 +97,7 @@ class Resource:
     def __init__(self, name: str, platform: Platform) -> None:
         self.name = name
         self._deployment = Deployment(platform, "moves")
-        self._deployment.apply(shards=SHARDS, **SPEC)
+        self._deployment.apply(shards=SHARDS, **RESHARDING_SPEC)
         self._deployment.wait_ready()
         self._deployment.wait_synced()
 
@@ -110,11 +109,11 @@ class Resource:
         return [self._deployment.writer(shard, prefix=f"{prefix}-{shard}") for shard in sorted(shards)]
 
     def spread(self) -> None:
-        self._deployment.apply(shards=SHARDS + 1, **SPEC)
+        self._deployment.apply(shards=SHARDS + 1, **RESHARDING_SPEC)
         self._deployment.wait_shards(SHARDS + 1)
 
     def gather(self) -> None:
-        self._deployment.apply(shards=SHARDS, **SPEC)
+        self._deployment.apply(shards=SHARDS, **RESHARDING_SPEC)
         self._deployment.wait_shards(SHARDS)
 
     def moved_keys(self) -> int:

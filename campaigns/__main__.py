@@ -1,7 +1,7 @@
 """Start a fault campaign: python -m campaigns NAME [OPTION]...
 
-The options and the report of each campaign are in a module of bench/, which has the platforms and the result
-tables. Those modules also run by their own names, as released manuals say.
+Each campaign has a function `main`, which parses its options and reports its results.
+`bench/support/moved_commands.py` keeps the former names, such as `python -m bench.chaos`, working.
 """
 
 from __future__ import annotations
@@ -13,21 +13,23 @@ from typing import Final
 
 # The module and the summary of each campaign. A module is imported only to run it, because imports are slow.
 CAMPAIGNS: Final = {
-    "chaos": ("bench.chaos", "Inject random faults under load, and check the history and the status."),
-    "client-matrix": ("bench.client_matrix", "Run client libraries through maintenance and failures."),
-    "crash": ("bench.crash", "Kill a server under load, and check its AOF."),
-    "drift": ("bench.drift", "Keep a nearly full shard under steady load for hours."),
-    "full-queues": ("bench.full_queues", "Count the jobs that four queue libraries lose on a full server."),
-    "memory": ("bench.memory_limits", "Run a full, busy shard under a hard memory limit."),
-    "memory-parity": ("bench.memory_parity", "Run the same workloads on Redis and Redoubt in equal Pods."),
-    "mutants": ("bench.mutants", "Run mutation tests on the safety-critical modules."),
-    "passwords": ("bench.password_rounds", "Change and delete Secrets while servers are killed."),
-    "queue-failovers": ("bench.queue_failovers", "Run a job queue through synchronous failovers."),
-    "resharding": ("bench.move_kills", "Kill the operator and a server during slot migration."),
-    "security": ("bench.security_story", "Enable TLS, and rotate certificates and passwords under load."),
-    "soak": ("bench.soak", "Send random commands from misbehaving clients."),
-    "total-loss": ("bench.total_loss", "Lose all Pods and volumes, and restore from the archive."),
-    "upgrade": ("bench.upgrade_rounds", "Upgrade from a release under load, and roll the operator back."),
+    "chaos": ("chaos_command", "Inject random faults under load, and check the history and the status."),
+    "client-matrix": ("client_matrix.command", "Run client libraries through maintenance and failures."),
+    "crash": ("crash", "Kill a server under load, and check its AOF."),
+    "drift": ("memory.drift_command", "Keep a nearly full shard under steady load for hours."),
+    "full-queues": ("full_queues.command", "Count the jobs that four queue libraries lose on a full server."),
+    "memory": ("memory.command", "Run a full, busy shard under a hard memory limit."),
+    "memory-parity": ("memory.parity.command", "Run the same workloads on Redis and Redoubt in equal Pods."),
+    "mutants": ("mutation.command", "Run mutation tests on the safety-critical modules."),
+    "node-failures": ("node_failures.command", "Measure how soon writes return after a node fails."),
+    "passwords": ("passwords", "Change and delete Secrets while servers are killed."),
+    "queue-failovers": ("queue_failovers", "Run a job queue through synchronous failovers."),
+    "resharding": ("resharding", "Kill the operator and a server during slot migration."),
+    "security": ("security", "Enable TLS, and rotate certificates and passwords under load."),
+    "site-switchovers": ("sites.command", "Measure switchovers and a forced promotion between two sites."),
+    "soak": ("soak", "Send random commands from misbehaving clients."),
+    "total-loss": ("disaster_recovery", "Lose all Pods and volumes, and restore from the archive."),
+    "upgrade": ("upgrade", "Upgrade from a release under load, and roll the operator back."),
 }
 
 
@@ -41,7 +43,7 @@ def main() -> int:
         names.add_parser(name, help=summary)
     name = parser.parse_args(sys.argv[1:2]).name
     sys.argv[:2] = [f"{parser.prog} {name}"]
-    return import_module(CAMPAIGNS[name][0]).main() or 0
+    return import_module(f"campaigns.{CAMPAIGNS[name][0]}").main() or 0
 
 
 if __name__ == "__main__":

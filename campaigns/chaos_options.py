@@ -1,4 +1,4 @@
-"""The options of a chaos run, which `bench/chaos.py` takes from its command line.
+"""The options of a chaos run, which `chaos_command.py` takes from its command line.
 
 The defaults give the full campaign. The selections narrow a run to reproduce one case.
 """

@@ -1,5 +1,8 @@
 """Kill a server repeatedly under load, and check that its AOF has every acknowledged write.
 
+    python -m campaigns crash [--rounds 200] [--policies always,everysec,no] [--compiled] [--seed 1]
+                              [--write docs/reference/benchmarks.md]
+
 In each round, four clients increment their own counters, alone and in transactions. Some rounds also start an
 AOF rewrite. The server receives SIGKILL after a random time. SIGKILL does not lose data that the kernel has
 accepted, so acknowledged writes must survive and transactions must be complete.
@@ -10,17 +13,23 @@ seconds, and can be lost. `redis-check-aof` validates the files after every tent
 The server has the Pod profile without a replica, so that only the AOF can restore a write.
 
 `tests/redoubt/persist/test_power_loss.py` covers power failures on a simulated disk.
+
+The exit code is 1 if a check fails.
 """
 
 from __future__ import annotations
 
+import argparse
 import random
 import subprocess
 import sys
 import threading
 import time
+from pathlib import Path
 from typing import Final
 
+from bench.support.report import WRITE_HELP, Report
+from bench.support.servers import ROOT
 from testbed.pods.client import Client
 from testbed.pods.member import Member
 from testbed.pods.profile import pod_profile
@@ -31,6 +40,42 @@ WRITERS: Final = 4
 LOST_S_MAX: Final = {"always": 0.0, "everysec": 1.25, "no": 0.0}
 # redis-check-aof reads all AOF files, which takes longer than a round.
 ROUNDS_PER_CHECK: Final = 10
+TITLE: Final = "AOF durability"
+
+
+def main() -> None:
+    """Run the campaign, and exit with 1 if a check fails."""
+    parser = argparse.ArgumentParser(
+        description="Kill a server under load and check that the AOF has every acknowledged write."
+    )
+    parser.add_argument("--rounds", type=int, default=200, help="Number of kills for each policy.")
+    parser.add_argument(
+        "--policies", default="always,everysec,no", help="Comma-separated values of appendfsync."
+    )
+    parser.add_argument("--compiled", action="store_true", help="Run the compiled server.")
+    parser.add_argument("--seed", type=int, default=1, help="Random seed. The same seed repeats a run.")
+    parser.add_argument("--write", type=Path, help=WRITE_HELP)
+    options = parser.parse_args()
+    environment = ".venv-compiled" if options.compiled else ".venv"
+    command = [str(ROOT / environment / "bin" / "redoubt-server")]
+    report = Report(TITLE, options.write, "compiled" if options.compiled else "interpreted")
+    failures = 0
+    for policy in options.policies.split(","):
+        crashes = CrashRounds(command, policy, random.Random(options.seed))
+        try:
+            crashes.run(options.rounds)
+        finally:
+            crashes.clean()
+        failures += crashes.partial_transactions + crashes.invalid
+        failures += crashes.lost if crashes.oldest_lost_s > LOST_S_MAX[policy] else 0
+        lost = f"{crashes.lost} of {crashes.acknowledged:,}"
+        if crashes.lost:
+            lost += f", the oldest {crashes.oldest_lost_s:.2f} s old"
+        report.figure(f"Acknowledged writes lost with `appendfsync {policy}`", lost)
+        invalid = f"invalid AOFs: {crashes.invalid} of {crashes.checked}"
+        report.say(f"partial transactions: {crashes.partial_transactions}, {invalid}")
+    report.close()
+    raise SystemExit(1 if failures else 0)
 
 
 class Writer(threading.Thread):

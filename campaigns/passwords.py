@@ -1,11 +1,16 @@
 """Change, rename and delete the password Secret under load, while members are killed.
 
+    python -m campaigns passwords [--rounds 20] [--seed N]
+
 Each round writes a new password to the Secret, switches to a Secret with another name, and then deletes that
 Secret. Each step kills a random member, so that its container restarts with whatever the kubelet has mounted.
 
 One client writes with the old password until the status says that it expires. Another client writes with the
 new password as soon as the status reports it as valid. Both also log in to every member continuously. No
 login may be refused, and no acknowledged write may be lost. Other client errors from the kills do not count.
+
+The exit code is 1 if an acknowledged key was lost, a login was refused, or a password did not become valid.
+The run starts its own devcluster, or uses the real node in REDOUBT_REALNODE.
 """
 
 from __future__ import annotations
@@ -23,6 +28,9 @@ from redis.backoff import NoBackoff
 from redis.cluster import ClusterNode, RedisCluster
 from redis.retry import Retry
 
+from bench.support.platforms import read_options
+from bench.support.report import ROTATION
+from campaigns.runner import campaign_parser, run_rounds
 from devcluster.deployment import THREE_SHARDS, Deployment
 from devcluster.workloads.cluster_writer import ClusterWriter
 
@@ -34,6 +42,19 @@ KILL_PAUSE_MAX_S: Final = 1.0
 VALID_LIMIT_S: Final = 120
 SETTLE_LIMIT_S: Final = 240
 LOGIN_PAUSE_S: Final = 0.05
+
+
+def main() -> int:
+    """Run the campaign, and return the exit code."""
+    description = "Rotate passwords under load while servers are killed."
+    options = read_options(campaign_parser(description, rounds=20))
+    rounds, report, is_settled = run_rounds(PasswordRounds, "passwords", options, ROTATION)
+    report.times("Secret changed until the password works, with a server killed", rounds.valid_s or [0.0])
+    report.say(f"acknowledged keys lost: {len(rounds.lost)}, logins refused: {len(rounds.refused)}")
+    for refusal in rounds.refused[:5]:
+        report.say(refusal)
+    report.close()
+    return 1 if rounds.lost or rounds.refused or not is_settled else 0
 
 
 class Logins(threading.Thread):

@@ -1,7 +1,12 @@
 """Fail over a shard repeatedly under a BullMQ queue. Every acknowledged job must complete.
 
+    python -m campaigns queue-failovers [--rounds 50] [--seed N] [--compiled]
+
 The rounds take turns: kill the master, kill the master while a replica is partitioned, and partition the
 master. On a platform without network faults, every round kills the master.
+
+The exit code is 1 if an acknowledged job was lost or a round did not settle. The run starts its own
+devcluster, or uses the real node in REDOUBT_REALNODE.
 """
 
 from __future__ import annotations
@@ -11,11 +16,14 @@ import os
 import select
 import subprocess
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from random import Random
 from typing import Final, NamedTuple
 
+from bench.support.platforms import platform, read_options
+from bench.support.report import Report, where
+from campaigns.runner import campaign_parser
 from devcluster.deployment import THREE_SHARDS, TIMEOUT_S, Deployment
 from devcluster.faults import Fault
 from redoubt_operator.model.names import PORT_CLIENT, member_host
@@ -28,6 +36,25 @@ SCRIPT: Final = Path(__file__).parent / "workloads" / "job_queue.js"
 PREFIX: Final = "{b}"  # Slot 3300, in shard 0.
 # These jobs take about 1 MB.
 BACKLOG_BATCH: Final = 48
+
+
+def main() -> int:
+    """Run the campaign, and return the exit code."""
+    options = read_options(campaign_parser("Fail over a synchronous shard under a BullMQ queue.", rounds=50))
+    report = Report("BullMQ through failovers", options.write, where())
+    report.say(f"seed {options.seed}")
+    with ExitStack() as resources:
+        deployment = Deployment(platform(resources), "queue")
+        deployment.apply(**SPEC)
+        deployment.wait_ready()
+        with running_queue(deployment, Random(options.seed)) as failovers:
+            for number in range(options.rounds):
+                report.say(failovers.run(number))
+            lost = failovers.drain().lost
+        deployment.delete()
+    report.say(f"acknowledged jobs lost: {len(lost)}")
+    report.close()
+    return 1 if lost else 0
 
 
 class Outcome(NamedTuple):

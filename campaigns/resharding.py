@@ -1,9 +1,14 @@
 """Reshard a cluster under load, and kill the operator and a random server during slot migration.
 
+    python -m campaigns resharding [--rounds 20] [--seed N] [--compiled]
+
 Each round switches `spec.shards` between 3 and 4, with a writer on every shard. When slots start to migrate,
 the leading operator and a random server receive SIGKILL, in random order and after random pauses. The round
 ends when the cluster has settled and the acknowledged keys have been read back. Client errors are recorded
 but allowed, because a kill is not planned maintenance.
+
+The exit code is 1 if an acknowledged key was lost or a round did not settle. The run starts its own
+devcluster, or uses the real node in REDOUBT_REALNODE.
 """
 
 from __future__ import annotations
@@ -11,17 +16,15 @@ from __future__ import annotations
 import time
 from contextlib import ExitStack, suppress
 from random import Random
-from typing import Any, Final
+from typing import Final
 
-from devcluster.deployment import OPERATOR_NAMESPACE, Deployment
+from bench.support.platforms import read_options
+from campaigns.runner import campaign_parser, run_rounds
+from devcluster.deployment import OPERATOR_NAMESPACE, RESHARDING_SPEC, Deployment
 from devcluster.workloads.dataset import Dataset
 from devcluster.workloads.shard_writer import Writer
 
 SHARDS: Final = (3, 4)
-SPEC: Final[dict[str, Any]] = {
-    "replicasPerShard": 1,
-    "resources": {"requests": {"cpu": "50m", "memory": "128Mi"}, "limits": {"memory": "512Mi"}},
-}
 # Enough keys for a migration to outlast the pauses before the kills.
 KEYS: Final = 60_000
 VALUE_BYTES: Final = 500
@@ -30,6 +33,18 @@ WARMUP_S: Final = 0.5
 PAUSE_MAX_S: Final = 1.5
 BEGIN_LIMIT_S: Final = 90
 SETTLE_LIMIT_S: Final = 240
+TITLE: Final = "Resharding with failures"
+
+
+def main() -> int:
+    """Run the campaign, and return the exit code."""
+    description = "Reshard a cluster under load while the operator and a server are killed."
+    options = read_options(campaign_parser(description, rounds=20))
+    rounds, report, is_settled = run_rounds(ReshardingRounds, "kills", options, TITLE)
+    report.times("Change of `spec.shards` until the cluster is stable", rounds.settle_s or [0.0])
+    report.say(f"acknowledged keys lost: {len(rounds.lost)}, redis-py errors: {len(rounds.errors)}")
+    report.close()
+    return 1 if rounds.lost or not is_settled else 0
 
 
 class ReshardingRounds:
@@ -46,7 +61,7 @@ class ReshardingRounds:
 
     def begin(self) -> None:
         """Create the cluster and write its data."""
-        self._deployment.apply(shards=self._shards, **SPEC)
+        self._deployment.apply(shards=self._shards, **RESHARDING_SPEC)
         self._deployment.wait_ready()
         self._deployment.wait_synced()
         client = self._deployment.cluster_client()
@@ -66,7 +81,7 @@ class ReshardingRounds:
             for one in clients:
                 running.enter_context(one)
             time.sleep(WARMUP_S)
-            began = deployment.apply(shards=wanted, **SPEC)
+            began = deployment.apply(shards=wanted, **RESHARDING_SPEC)
             deployment.wait_until(self._has_begun, BEGIN_LIMIT_S, "slots begin to move")
             summary = self._kill_both()
             deployment.wait_shards(wanted, SETTLE_LIMIT_S)

@@ -1,7 +1,7 @@
 """The two interfaces through which a runner repeats a campaign.
 
 A `Scenario` takes a new cluster through a fixed sequence of steps under load. `Rounds` repeats one experiment
-on the same cluster. `bench.support.campaign_runner` runs both.
+on the same cluster. `runner.py` runs both.
 """
 
 from __future__ import annotations

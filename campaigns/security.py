@@ -1,5 +1,7 @@
 """Enable TLS and rotate certificates and passwords under load.
 
+    python -m campaigns security [--rounds 10] [--kills]
+
 The steps set `tls.mode` to Allowed and then Required, rotate the certificate, the CA, the password of
 `default` and a user's password, and remove that user.
 
@@ -12,6 +14,9 @@ is a rolling update.
 
 A CA rotation normally takes ten minutes, because the operator cannot see when the files reach the members.
 This scenario can. It makes the members reload the files at once, and backdates the operator's timer.
+
+Each round uses a new cluster. The exit code is 1 if an acknowledged key was lost, a client saw an error, or a
+step did not finish. The run starts its own devcluster, or uses the real node in REDOUBT_REALNODE.
 """
 
 from __future__ import annotations
@@ -30,9 +35,12 @@ from redis.cluster import ClusterNode, RedisCluster
 from redis.connection import SSLConnection
 from redis.retry import Retry
 
+from bench.support.platforms import read_options
+from bench.support.report import ROTATION
 from campaigns.passwords import login
+from campaigns.runner import campaign_parser, run_scenarios
 from campaigns.scenario import Step
-from devcluster.deployment import Deployment
+from devcluster.deployment import THREE_SHARDS, Deployment
 from devcluster.workloads.cluster_writer import ClusterWriter
 
 USER: Final = "app"
@@ -44,6 +52,16 @@ PAUSE_S: Final = 0.01
 RECONNECT_EVERY: Final = 50
 # A CA rotation updates the Secret three times. A real kubelet takes up to two minutes for each update.
 STEP_LIMIT_S: Final = 480
+# A rolling update removes one member of a shard. With one replica and no volume, a killed master would then
+# have had the only copy of the data.
+SHAPE: Final = {**THREE_SHARDS, "shards": 2, "replicasPerShard": 2}
+
+
+def main() -> int:
+    """Run the campaign, and return the exit code."""
+    description = "Enable TLS and rotate certificates and passwords under load."
+    options = read_options(campaign_parser(description, rounds=1, has_kills=True))
+    return run_scenarios(SecurityScenario, options, ROTATION, **SHAPE)
 
 
 class SecurityScenario:

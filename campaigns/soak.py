@@ -1,5 +1,8 @@
 """Run a master under random commands and misbehaving clients, and check for crashes and leaks.
 
+    python -m campaigns soak [--minutes 30] [--interpreted] [--seed 1] [--write docs/reference/benchmarks.md]
+                             [--value-compression lz4] [--standalone]
+
 - Command clients send pipelines of random commands in RESP2, RESP3 and MULTI. Half of the commands come from
   templates, and half from the server's own COMMAND DOCS. One pipeline in twenty ends with a connection reset.
 - Malformed clients send truncated, mutated, oversized or random packets.
@@ -7,8 +10,8 @@
 - An observer sends PING every second. At intervals, it pauses the clients, flushes the server and samples
   memory.
 
-The run fails if the server stops replying, exits, logs a traceback or sends invalid RESP. It also fails if
-RSS after FLUSHALL grows by more than 10% from the first third of the run to the last.
+The exit code is 1 if the server stops replying, exits, logs a traceback or sends invalid RESP. It is also 1
+if RSS after FLUSHALL grows by more than 10% from the first third of the run to the last.
 
 Objects that only Python's cyclic collector can free count as a leak too, because a server rarely collects the
 oldest generation. They are counted before MEMORY PURGE frees them.
@@ -16,17 +19,21 @@ oldest generation. They are counted before MEMORY PURGE frees them.
 
 from __future__ import annotations
 
+import argparse
 import asyncio
 import contextlib
 import random
 import socket
 import statistics
 import struct
+import sys
 import time
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any, Final
 
+from bench.support.report import WRITE_HELP, Report
+from bench.support.servers import ROOT
 from redoubt.resp.decoder import NEED_MORE, ReplyDecoder
 from redoubt.resp.replies import OK, ProtocolError, encode_command
 from testbed.pods.member import Member
@@ -95,6 +102,48 @@ INFO|MEMORY USAGE k|SLOWLOG GET 5|LATENCY HISTOGRAM|COMMAND COUNT|DBSIZE|RANDOMK
 """
 NUMBERS: Final = b"0 1 -1 2 7 100 -100 1000 0.05 1.5 -inf 1099511627776".split()
 CHANNEL: Final = b"flooded"
+TITLE: Final = "Soak test"
+
+
+def main() -> None:
+    """Run the campaign, and exit with 1 if a check fails."""
+    parser = argparse.ArgumentParser(
+        description="Run a soak test with random commands and misbehaving clients."
+    )
+    parser.add_argument("--minutes", type=float, default=30, help="Duration of the run.")
+    parser.add_argument("--seed", type=int, default=1, help="Random seed. The same seed repeats a run.")
+    parser.add_argument("--interpreted", action="store_true", help="Run the interpreted server.")
+    parser.add_argument("--value-compression", default="no", help="Value of the value-compression directive.")
+    parser.add_argument("--standalone", action="store_true", help="Run one server without the Pod profile.")
+    parser.add_argument("--write", type=Path, help=WRITE_HELP)
+    options = parser.parse_args()
+    report = Report(TITLE, options.write, "interpreted" if options.interpreted else "compiled")
+    build = ".venv" if options.interpreted else ".venv-compiled"
+    command = [str(ROOT / build / "bin/redoubt-server")]
+    with running_servers(command, options.value_compression, options.standalone) as servers:
+        soak = Soak(servers, CommandGenerator(options.seed), time.monotonic() + options.minutes * 60)
+        asyncio.run(soak.run(options.minutes * 60 / 15))
+        soak.check()
+    report.say(f"{len(soak.generator.commands)} commands and subcommands in COMMAND DOCS")
+    report.say(", ".join(f"{count:,} {name}" for name, count in soak.counts.items()))
+    report.figure("Connect and PING, excluding CPU wait", "", f"{soak.longest_ping_s:.2f} s")
+    report.say(
+        "slowest commands shortly before: " + (", ".join(soak.slowest_commands) or "none above 100 ms")
+    )
+    report.figure("RSS with `maxmemory 256mb`", "", f"{soak.peak_mb:.0f} MB")
+    report.say(f"most objects of one interval that only the collector freed: {soak.cyclic:,}")
+    emptied = soak.emptied_mb or [0.0]
+    report.figure(
+        "RSS after FLUSHALL",
+        f"{statistics.median(emptied):.0f} MB",
+        f"{max(emptied):.0f} MB",
+    )
+    report.say("used_memory after FLUSHALL, MB: " + " ".join(f"{value:.1f}" for value in soak.used_mb))
+    for failure in soak.failures:
+        report.say(f"FAILED: {failure}")
+    report.say(f"failures: {len(soak.failures)}")
+    report.close()
+    sys.exit(1 if soak.failures else 0)
 
 
 @contextlib.contextmanager

@@ -1,5 +1,7 @@
 """Upgrade from a released commit to this version under load, and roll the operator back.
 
+    python -m campaigns upgrade [--rounds 10] [--kills] [--release COMMIT]
+
 1. Add a shard, and upgrade the CRD and the operator during slot migration.
 2. Upgrade the servers, and kill a master while both versions serve.
 3. Roll back the CRD and the operator, remove the shard, and upgrade again during slot migration.
@@ -17,6 +19,9 @@ role, where this version delays them. That error is counted separately, and only
 server.
 
 The scenario leaves this version's operator installed.
+
+Each round uses a new cluster. The exit code is 1 if an acknowledged write was lost, a client saw an error, or
+a step did not finish. The run starts its own devcluster, or uses the real node in REDOUBT_REALNODE.
 """
 
 from __future__ import annotations
@@ -28,10 +33,13 @@ from pathlib import Path
 from random import Random
 from typing import Any, Final
 
+from bench.support.platforms import read_options
+from bench.support.report import ROLLING_UPDATES
+from campaigns.runner import campaign_parser, run_scenarios
 from campaigns.scenario import Step
 from campaigns.workloads.value_writer import ValueWriter
 from devcluster import commits
-from devcluster.deployment import MANIFESTS, Deployment
+from devcluster.deployment import MANIFESTS, THREE_SHARDS, Deployment
 from devcluster.nodes.cluster import offer_commit
 from devcluster.workloads.cluster_writer import ClusterWriter
 from devcluster.workloads.dataset import Dataset
@@ -50,6 +58,24 @@ LONG_ENOUGH: Final = {SWITCH_MS: "1000"}
 PAUSE_S: Final = 0.02  # Clients leave CPU time to the cluster.
 STEP_LIMIT_S: Final = 240
 KILLED_WITHIN_S: Final = 6.0  # The typical duration of a step.
+# A rolling update removes one member of a shard, so a killed master needs a second replica.
+SHAPE: Final = {"replicasPerShard": 2, "resources": THREE_SHARDS["resources"]}
+
+
+def main() -> int:
+    """Run the campaign, and return the exit code."""
+    description = "Upgrade from an earlier release under load, and roll the operator back."
+    parser = campaign_parser(description, rounds=1, has_kills=True)
+    parser.add_argument(
+        "--release", choices=RELEASES, default=RELEASED, help=f"Release to upgrade from. Default: {RELEASED}."
+    )
+    options = read_options(parser)
+    return run_scenarios(
+        lambda deployment, _, random: UpgradeScenario(deployment, random, options.release),
+        options,
+        ROLLING_UPDATES,
+        **SHAPE,
+    )
 
 
 class UpgradeScenario:

@@ -43,6 +43,11 @@ THREE_SHARDS: Final[dict[str, Any]] = {
     "resources": {"requests": {"cpu": "50m", "memory": "128Mi"}, "limits": {"memory": "256Mi"}},
 }
 """The spec of a small test cluster."""
+RESHARDING_SPEC: Final[dict[str, Any]] = {
+    "replicasPerShard": 1,
+    "resources": {"requests": {"cpu": "50m", "memory": "128Mi"}, "limits": {"memory": "512Mi"}},
+}
+"""The spec of a cluster that reshards under load, without `shards`."""
 
 
 class Platform(Protocol):

@@ -74,17 +74,17 @@ def test_every_topic_has_its_section() -> None:
     assert [title for title in (*TABLES, *WRITTEN_WHOLE) if not RESULTS.search(section(PAGE, title))] == []
 
 
-def test_every_benchmark_is_in_the_manual_or_has_a_make_target() -> None:
+def test_every_benchmark_and_campaign_is_in_the_manual_or_has_a_make_target() -> None:
     sources = [PAGE, *(chart.DOCS / "development").glob("*.md")]
     sources += [chart.DOCS.parent / name for name in ("Makefile", "tools/proof")]
     named = {name for path in sources for name in re.findall(r"\bbench[./](\w+)", path.read_text())}
     started = {
         name for path in sources for name in re.findall(r"(?:-m |`)campaigns (\w[\w-]*)", path.read_text())
     }
-    named |= {CAMPAIGNS[name][0].removeprefix("bench.") for name in started}
     programs = {path.stem for path in Path(chart.__file__).parent.glob("[a-z]*.py")}
     assert len(programs) > 40
     assert programs - named == set()
+    assert started == set(CAMPAIGNS)
 
 
 def test_a_new_result_replaces_the_previous_cell(page: Path) -> None:
@@ -245,15 +245,15 @@ class Parsed(Exception):
 @pytest.mark.parametrize(
     ("module", "old", "new"),
     [
-        ("chaos", "--pictures", "--visualizations"),
-        ("console", "--picture", "--screenshot"),
-        ("hit_rates", "--share", "--scale"),
-        ("memory", "--share", "--scale"),
-        ("memory_accuracy", "--share", "--scale"),
-        ("memory_accuracy", "--turns", "--phases"),
-        ("operator_times", "--alone", "--kills-without-operator"),
-        ("persistence", "--share", "--scale"),
-        ("total_loss", "--every", "--upload-interval"),
+        ("campaigns.chaos_command", "--pictures", "--visualizations"),
+        ("bench.console", "--picture", "--screenshot"),
+        ("bench.hit_rates", "--share", "--scale"),
+        ("bench.memory", "--share", "--scale"),
+        ("bench.memory_accuracy", "--share", "--scale"),
+        ("bench.memory_accuracy", "--turns", "--phases"),
+        ("bench.operator_times", "--alone", "--kills-without-operator"),
+        ("bench.persistence", "--share", "--scale"),
+        ("campaigns.disaster_recovery", "--every", "--upload-interval"),
     ],
 )
 def test_a_renamed_option_keeps_its_old_name(
@@ -264,7 +264,7 @@ def test_a_renamed_option_keeps_its_old_name(
 
     with monkeypatch.context() as patch, pytest.raises(Parsed) as parsed:
         patch.setattr(argparse.ArgumentParser, "parse_args", stop)
-        importlib.import_module(f"bench.{module}").main()
+        importlib.import_module(module).main()
     [parser] = parsed.value.args
     assert parser.parse_args([old, "2"]) == parser.parse_args([new, "2"]) != parser.parse_args([])
     assert new in parser.format_help()

@@ -9,7 +9,7 @@ import pytest
 
 ROOT = Path(__file__).resolve().parent.parent
 # A directory may import only from the directories before it. .importlinter covers the product's own layers.
-LAYERS = ("server", "operator", "devcluster", "testbed", "campaigns", "bench", "tests")
+LAYERS = ("server", "operator", "devcluster", "testbed", "bench", "campaigns", "tests")
 
 
 def imports_in(directory: str) -> list[tuple[str, str]]:

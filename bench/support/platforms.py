@@ -1,4 +1,4 @@
-"""Provide the Kubernetes platform, the object store and the options that cluster benchmarks share.
+"""Provide the Kubernetes platform, the object store and the options that benchmarks and campaigns share.
 
 A run starts its own devcluster, or uses the real node in REDOUBT_REALNODE.
 """

@@ -1,4 +1,4 @@
 """Node failures under clients that open a new connection through the Service for every write.
 
-`python -m bench.node_failures` runs the campaign on real nodes. Start with `rounds.py`.
+`python -m campaigns node-failures` runs the campaign on real nodes. Start with `rounds.py`.
 """

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from bench.mutants import main
+from campaigns.mutation.command import main
 from campaigns.mutation.mutants import mutants_in, mutated_source
 from campaigns.mutation.runner import ROOT, nearest_tests, select_mutants, survivors
 from campaigns.mutation.targets import TARGETS, MutationTarget

@@ -335,7 +335,7 @@ def pages() -> Json:
 
 def variables() -> list[str]:
     """Return the variables of the environment that the programs read."""
-    folders = ("server", "operator", "devcluster", "bench")
+    folders = ("server", "operator", "devcluster", "bench", "campaigns")
     return sorted(set().union(*(constants(folder, VARIABLE.fullmatch) for folder in folders)))
 
 

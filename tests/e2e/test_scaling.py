@@ -1,6 +1,6 @@
 """The number of shards is edited while clients write: nothing is lost, and no cluster client sees an error.
 
-bench/slot_moves.py measures the write pauses, and bench/move_kills.py repeats the round of kills.
+bench/slot_moves.py measures the write pauses, and campaigns/resharding.py repeats the round of kills.
 """
 
 from __future__ import annotations

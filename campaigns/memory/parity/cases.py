@@ -1,6 +1,6 @@
 """The cases of the parity check: a workload, its data, the way to send it, and how full the servers are.
 
-`check.py` and `bench.memory_parity` run the fixed cases, and draw further cases with a seed.
+`check.py` and `command.py` run the fixed cases, and draw further cases with a seed.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Run cases on Redis and on Redoubt, each with a replica and under the same memory limit.
 
-The memory campaign calls `parity`, and `bench.memory_parity` calls `run_cases`.
+The memory campaign calls `parity`, and `command.py` calls `run_cases`.
 """
 
 from __future__ import annotations

@@ -18,14 +18,14 @@ from itertools import count
 from pathlib import Path
 from random import SystemRandom
 
-from bench.support.servers import ROOT
 from campaigns.memory.campaign import PHASES, POLICIES, Options, run_round
-from redoubt_operator.resource.quantity import bytes_of
+from campaigns.server_options import add_server_options
 from redoubt_operator.resource.spec import PersistenceMode
 from testbed.pods.limits import find_cgroup_parent
 
 
 def main() -> None:
+    """Run the campaign, and exit with 1 if a check fails."""
     arguments = _parser().parse_args()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # Remove the servers and their cgroups.
     say = partial(print, flush=True)
@@ -84,26 +84,3 @@ def _parser() -> argparse.ArgumentParser:
         "--no-cgroups", action="store_true", help="Use memory-limit, and check peak anonymous memory."
     )
     return parser
-
-
-def add_server_options(parser: argparse.ArgumentParser, limit: str) -> None:
-    """Add --server, and --limit with this default."""
-    parser.add_argument(
-        "--limit", type=_quantity, default=limit, help=f"Memory limit of each server. Default: {limit}."
-    )
-    parser.add_argument(
-        "--server",
-        default=str(ROOT / ".venv-compiled/bin/redoubt-server"),
-        help="Command that starts a server. Default: the compiled server.",
-    )
-
-
-def _quantity(text: str) -> int:
-    size_bytes = bytes_of(text)
-    if not size_bytes:
-        raise argparse.ArgumentTypeError(f"{text} is not a quantity such as 256Mi")
-    return size_bytes
-
-
-if __name__ == "__main__":
-    main()

@@ -156,7 +156,3 @@ def how_to_repeat(seed: int, last_round: int) -> str:
 def _end(number: int, _: object) -> None:
     """Exit through an exception, so that faults are reverted and the devcluster stops."""
     sys.exit(128 + number)
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -1,6 +1,6 @@
 """Measure how soon writes return through the Service after a node fails.
 
-    python -m devcluster.nodes run -- python -m bench.node_failures [--faults NAME...] [--layouts NAME...]
+    python -m devcluster.nodes run -- python -m campaigns node-failures [--faults NAME...] [--layouts NAME...]
 
 `campaigns/node_failures/failures.py` has the faults and their goals. The exit code is 1 if a goal is missed.
 """
@@ -10,7 +10,6 @@ from __future__ import annotations
 import argparse
 import math
 import os
-import sys
 import tempfile
 import time
 from contextlib import ExitStack
@@ -28,6 +27,7 @@ POLL_INTERVAL_S: Final = 1.0  # Polling must leave the CPU to the nodes.
 
 
 def main() -> int:
+    """Run the campaign, and return the exit code."""
     parser = argparse.ArgumentParser(description="Measure how soon writes return after a node fails.")
     for name, choices in (("--faults", FAILURES), ("--layouts", LAYOUTS)):
         parser.add_argument(name, nargs="+", choices=choices, default=[*choices], help="Default: all.")
@@ -35,7 +35,7 @@ def main() -> int:
     options = parser.parse_args()
     nodes = real_platform(os.environ.get("REDOUBT_REALNODE", ""))
     if not isinstance(nodes, NodeCluster):
-        parser.error("this benchmark needs real nodes. Start it with `python -m devcluster.nodes run --`.")
+        parser.error("this campaign needs real nodes. Start it with `python -m devcluster.nodes run --`.")
     print(f"machine: {machine()}, {where()}")
     Deployment.poll_interval_s = POLL_INTERVAL_S
     nodes.offer_volumes(VOLUMES_PER_NODE)
@@ -64,7 +64,3 @@ def _line(failure: Failure, result: Result) -> str:
     )
     errors = ", ".join(f"{count} x {text}" for text, count in result.errors.most_common())
     return f"{line}, failed attempts until {result.last_error_s:.1f} s: {errors}" if errors else line
-
-
-if __name__ == "__main__":
-    sys.exit(main())

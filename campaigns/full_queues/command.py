@@ -15,11 +15,11 @@ import sys
 from pathlib import Path
 from typing import Final
 
-from bench.memory_limits import add_server_options
 from bench.support.report import WRITE_HELP, Report
 from campaigns.full_queues.libraries import NAMES, installed
 from campaigns.full_queues.trial import run_trials
 from campaigns.full_queues.verdict import failure, totals
+from campaigns.server_options import add_server_options
 from testbed.pods.profile import NO_FAILURE_DETECTION, pod_profile
 
 TITLE: Final = "Lost jobs on a full server"
@@ -28,6 +28,7 @@ COLUMNS: Final = ("Redoubt, separate users", "Redoubt, one user", REFERENCE)
 
 
 def main() -> int:
+    """Run the campaign, and return the exit code."""
     options = _options()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # Remove the servers and their cgroups.
     command, persistence = shlex.split(options.server), {"mode": "none"}
@@ -58,7 +59,3 @@ def _options() -> argparse.Namespace:
     if unknown := set(options.libraries) - set(NAMES):
         parser.error(f"no library is named {', '.join(sorted(unknown))}")
     return options
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -1,8 +1,8 @@
 """Run the parity check of the memory campaign alone: the same workloads on Redis and Redoubt in the same Pod.
 
-    python -m bench.memory_parity                       # the fixed cases, and each workload once
-    python -m bench.memory_parity fixed                 # the fixed cases
-    python -m bench.memory_parity drain-list hash zunionstore --share 0.2 --level 0.95
+    python -m campaigns memory-parity                       # the fixed cases, and each workload once
+    python -m campaigns memory-parity fixed                 # the fixed cases
+    python -m campaigns memory-parity drain-list hash zunionstore --share 0.2 --level 0.95
 
 `campaigns/memory/parity/verdict.py` has the rules. The exit code is 1 if a case fails.
 """
@@ -16,15 +16,16 @@ import sys
 from dataclasses import fields
 from random import Random, SystemRandom
 
-from bench.memory_limits import add_server_options
 from campaigns.memory.parity.cases import FIXED_CASES, Case, Choices, Form, draw
 from campaigns.memory.parity.check import run_cases, summarize
 from campaigns.memory.parity.workloads import WORKLOADS
+from campaigns.server_options import add_server_options
 from redoubt_operator.resource.spec import PersistenceMode
 from testbed.pods.profile import pod_profile
 
 
 def main() -> None:
+    """Run the campaign, and exit with 1 if a check fails."""
     parser = _parser()
     arguments = parser.parse_args()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # Remove the servers and their cgroups.
@@ -82,7 +83,3 @@ def _parser() -> argparse.ArgumentParser:
     add("--cache", dest="is_cache", action="append_const", const=True, help="Use an eviction policy.")
     add("--noeviction", dest="is_cache", action="append_const", const=False, help="Use no eviction policy.")
     return parser
-
-
-if __name__ == "__main__":
-    main()

@@ -1,6 +1,6 @@
 """Measure switchovers and a forced promotion between two managed sites.
 
-    python -m bench.site_switchovers [--rounds 20] [--compiled] [--write FILE]
+    python -m campaigns site-switchovers [--rounds 20] [--compiled] [--write FILE]
 
 The run starts two devclusters, each with its own operator. The exit code is 1 if a write was lost, the sites
 differ, a switchover needed a full sync, the application saw an error, or a time exceeds its goal.
@@ -10,7 +10,6 @@ See `campaigns/sites/`.
 from __future__ import annotations
 
 import argparse
-import sys
 from contextlib import ExitStack
 from typing import Final
 
@@ -41,7 +40,7 @@ def main() -> int:
         platforms = {name: platform(resources) for name in ("eu", "us")}
         clusters = {name: one for name, one in platforms.items() if isinstance(one, DevCluster)}
         if len(clusters) < len(platforms):
-            parser.error("this benchmark needs two control planes, so unset REDOUBT_REALNODE")
+            parser.error("this campaign needs two control planes, so unset REDOUBT_REALNODE")
         rehearsal = Rehearsal(resources, clusters, ROUND_TRIP_S / 2)
         syncs_before, pauses_s = rehearsal.full_syncs(), []
         application, waits_s = Application(rehearsal.sites["eu"], rehearsal.networks["eu"].entry), []
@@ -67,7 +66,3 @@ def main() -> int:
     report.close()
     is_late = max(pauses_s) >= PAUSE_S_MAX or max(waits_s) >= RECOVERY_S_MAX or promotion_s >= PROMOTION_S_MAX
     return 1 if counters.failure or application.failure or syncs or is_late else 0
-
-
-if __name__ == "__main__":
-    sys.exit(main())

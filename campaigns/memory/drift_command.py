@@ -15,11 +15,11 @@ import sys
 from contextlib import closing
 from random import Random
 
-from bench.memory_limits import add_server_options
 from campaigns.memory.campaign import failure_report
 from campaigns.memory.drift import SteadyShard
 from campaigns.memory.round import Round
 from campaigns.memory.trend import QUARTERS, trends
+from campaigns.server_options import add_server_options
 from testbed.pods.client import Violation
 from testbed.pods.profile import pod_profile
 from testbed.processes import Connection, redis_process
@@ -27,6 +27,7 @@ from testbed.reference_servers import reference_program
 
 
 def main() -> int:
+    """Run the campaign, and return the exit code."""
     parser = argparse.ArgumentParser(description="Check that a 90% full shard does not drift under load.")
     add_server_options(parser, limit="1Gi")
     parser.add_argument("--minutes", type=int, default=180, help="Duration of the load. Default: 180.")
@@ -65,7 +66,3 @@ def _run(shard: SteadyShard, minutes: int) -> int:
     shard.check()
     print(f"{shard.round.data.acknowledged:,} writes and {shard.visits:,} connections. No write was lost.")
     return int(any(trend.drifts for trend in found))
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -11,7 +11,6 @@ from __future__ import annotations
 
 import argparse
 import random
-import sys
 
 from campaigns.mutation.runner import ROOT, select_mutants, survivors
 
@@ -35,7 +34,3 @@ def main(words: list[str] | None = None) -> int:
     found = list(survivors(ROOT, mutants, chosen.jobs))
     print(f"\n{len(found)} of {len(mutants)} faults survived (seed {chosen.seed}).", *found, sep="\n")
     return int(len(found) > chosen.allowed)
-
-
-if __name__ == "__main__":
-    sys.exit(main())

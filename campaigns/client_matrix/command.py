@@ -35,6 +35,7 @@ ERROR_CHARACTERS_MAX: Final = 160
 
 
 def main() -> int:
+    """Run the campaign, and return the exit code."""
     options = read_options(_parser())
     report = Report("Client matrix", options.write, where())
     Deployment.poll_interval_s = POLL_INTERVAL_S
@@ -128,7 +129,3 @@ def _report(report: Report, event: Event, outcomes: list[Outcome], took_s: float
             listed = "".join(f", {count} x {error}" for error, count in errors.most_common(3))
             report.say(f"  {verdict.upper() or 'library limit'}: {one.cell}: {one.longest_s:.2f} s{listed}")
     return sum(bool(fault(event, one)) for one in outcomes)
-
-
-if __name__ == "__main__":
-    sys.exit(main())
