@@ -1,8 +1,8 @@
-"""The interface for fault injection, and its three providers.
+"""The interface for fault injection, and its two providers.
 
-`DevclusterFaults` calls the simulated kubelet. `RealnodeFaults` uses containerd on a real node. `ApiFaults`
-needs only a kubeconfig. A provider lists its unsupported faults in `lacking`, with the reason. Test runs
-print that list, so a skipped fault is not mistaken for a survived fault.
+`DevclusterFaults` calls the simulated kubelet. `RealnodeFaults` uses containerd on a real node. A provider
+lists its unsupported faults in `lacking`, with the reason. Test runs print that list, so a skipped fault is
+not mistaken for a survived fault.
 
 Network faults are nftables rules on Pod IPs, and need root. No fault ends by itself: call `thaw`,
 `restore_node`, `heal_network`, `free_disks` or `heal_api`. `down` reverts all faults.
@@ -417,65 +417,6 @@ class RealnodeFaults:
         for direction in ("saddr", "daddr"):
             script += f"add rule {table} forward ip {direction} {pod['status']['podIP']} {action}\n"
         run("nft", "-f", "-", input=script)
-
-
-class ApiFaults:
-    """Faults on any cluster with a kubeconfig. Only Pod deletion is supported."""
-
-    provider = "the API alone"
-
-    def __init__(self, kubeconfig: str | Path, kubectl: str = "kubectl") -> None:
-        self._kubectl = [kubectl, f"--kubeconfig={kubeconfig}"]
-
-    @property
-    def nodes(self) -> NodeFaults:
-        raise FaultLacking(f"{self.provider} cannot reach the nodes")
-
-    @property
-    def lacking(self) -> Mapping[Fault, str]:
-        return {fault: "the API cannot signal processes or nodes" for fault in Fault if fault != Fault.DELETE}
-
-    def kill(self, pod: str, namespace: str = "default", container: str = "") -> None:
-        _require(self, Fault.KILL)
-
-    def freeze(self, pod: str, namespace: str = "default") -> None:
-        _require(self, Fault.FREEZE)
-
-    def thaw(self, pod: str, namespace: str = "default") -> None:
-        _require(self, Fault.FREEZE)
-
-    def delete(self, pod: str, namespace: str = "default") -> None:
-        run(*self._kubectl, "delete", "pod", pod, "-n", namespace, "--wait=false")
-
-    def lose_node(self, node: str) -> None:
-        _require(self, Fault.LOSE_NODE)
-
-    def restore_node(self, node: str) -> None:
-        _require(self, Fault.LOSE_NODE)
-
-    def isolate(self, pod: str, namespace: str = "default") -> None:
-        _require(self, Fault.ISOLATE)
-
-    def slow(self, pod: str, bytes_per_s: int, namespace: str = "default") -> None:
-        _require(self, Fault.SLOW)
-
-    def heal_network(self) -> None:
-        """Do nothing, because this provider has no network faults."""
-
-    def fill_disk(self, pod: str, namespace: str = "default") -> None:
-        _require(self, Fault.FULL_DISK)
-
-    def free_disks(self) -> None:
-        """Do nothing, because this provider cannot fill disks."""
-
-    def damage_files(self, pod: str, namespace: str = "default") -> None:
-        _require(self, Fault.DAMAGE_FILES)
-
-    def slow_api(self, delay_s: float) -> None:
-        _require(self, Fault.SLOW_API)
-
-    def heal_api(self) -> None:
-        """Do nothing, because this provider cannot slow the API server."""
 
 
 def remove_filter(block: int) -> None:

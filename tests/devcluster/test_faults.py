@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from devcluster.faults import ApiFaults, Fault, FaultLacking, RealnodeFaults, undelivered_bytes
+from devcluster.faults import Fault, FaultLacking, RealnodeFaults, undelivered_bytes
 from tests.devcluster.test_toolchain import write_program
 
 POD = {
@@ -22,16 +22,11 @@ POD = {
 }
 
 
-def test_the_api_alone_can_only_delete(tmp_path: Path) -> None:
-    record = tmp_path / "calls"
-    write_program(tmp_path / "kubectl", f'echo "$@" >> {record}')
-    faults = ApiFaults("/k", str(tmp_path / "kubectl"))
-    assert set(faults.lacking) == set(Fault) - {Fault.DELETE}
-    refusal = "the API alone does not support the fault kill: the API cannot signal"
-    with pytest.raises(FaultLacking, match=refusal):
-        faults.kill("a")
-    faults.delete("a", "n")
-    assert record.read_text() == "--kubeconfig=/k delete pod a -n n --wait=false\n"
+def test_an_unsupported_fault_is_refused_with_the_reason(tmp_path: Path) -> None:
+    faults = RealnodeFaults(tmp_path)
+    assert Fault.FULL_DISK in faults.lacking
+    with pytest.raises(FaultLacking, match="does not support the fault full-disk: its volumes are"):
+        faults.fill_disk("a")
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="the real node's faults need root")
