@@ -88,10 +88,7 @@ def stream_dataset(node: Node) -> Iterator[bytes]:
     client = TransferClient(node.client.options)
     try:
         client.connect()
-        client.exchange([b"REPLCONF", b"capa", b"eof"])
-        client.exchange([b"REPLCONF", b"rdb-only", b"1"])
-        client.send([b"PSYNC", b"?", b"-1"])
-        sync.read_line(client)
+        sync.request_snapshot(client)
         yield from sync.payload(client, sync.read_announcement(client))
     finally:
         client.close()

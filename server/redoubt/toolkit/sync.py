@@ -1,7 +1,8 @@
 """Receive a snapshot from a master, as a replica does in a full sync.
 
-`begin` sends SYNC and returns how the snapshot is delimited. `payload` yields the snapshot's bytes and leaves
-the start of the replication stream in the decoder.
+`begin` sends SYNC, as redis-cli does, and returns how the snapshot is delimited. After `psync` or
+`request_snapshot`, call `read_announcement` for the same result. `payload` yields the snapshot's bytes and
+leaves the start of the replication stream in the decoder.
 
 Source: the Redis documentation on replication.
 """
@@ -9,6 +10,7 @@ Source: the Redis documentation on replication.
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import dataclass
 from typing import Final
 
 from redoubt.toolkit.connection import Client, LinkError
@@ -22,6 +24,54 @@ class Snapshot:
     def __init__(self, size_bytes: int, eof_mark: bytes) -> None:
         self.size_bytes = size_bytes
         self.eof_mark = eof_mark
+
+
+@dataclass(frozen=True, slots=True)
+class PsyncReply:
+    """A parsed +CONTINUE or +FULLRESYNC reply."""
+
+    continues: bool
+    replid: str
+    offset: int
+
+
+class PsyncRefused(LinkError):
+    """The server answered PSYNC with `line` instead of a sync. The connection is closed."""
+
+    def __init__(self, line: str) -> None:
+        super().__init__(f"PSYNC with master failed: {line}")
+        self.line = line
+
+
+def request_snapshot(client: Client, *capabilities: bytes) -> PsyncReply:
+    """Request a snapshot without the replication stream. Raises PsyncRefused or another LinkError."""
+    announce(client, b"eof", *capabilities)
+    client.exchange([b"REPLCONF", b"rdb-only", b"1"])
+    return psync(client)
+
+
+def announce(client: Client, *capabilities: bytes) -> None:
+    """Send each capability with REPLCONF, and ignore the error reply of an old server. Raises LinkError."""
+    for capability in capabilities:
+        client.exchange([b"REPLCONF", b"capa", capability])
+
+
+def psync(client: Client, position: tuple[str, int] | None = None) -> PsyncReply:
+    """Request the stream after a replication ID and offset, or a full sync without a position.
+
+    Raises PsyncRefused or another LinkError.
+    """
+    words = [b"?", b"-1"] if position is None else [position[0].encode(), b"%d" % (position[1] + 1)]
+    client.send([b"PSYNC", *words])
+    line = read_line(client)
+    answer = line.split()
+    if answer and answer[0] == "+CONTINUE" and position is not None:
+        replid, offset = position
+        return PsyncReply(True, answer[1] if len(answer) > 1 else replid, offset)
+    if len(answer) > 2 and answer[0] == "+FULLRESYNC":
+        return PsyncReply(False, answer[1], int(answer[2]))
+    client.close()
+    raise PsyncRefused(line)
 
 
 def begin(client: Client) -> Snapshot:

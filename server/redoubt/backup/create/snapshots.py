@@ -80,21 +80,15 @@ class SnapshotStream:
         """Request a snapshot and wait for +FULLRESYNC. Raises TransferError."""
         try:
             self._connect()
-            for name, value in ((b"capa", b"eof"), (b"capa", CAPABILITY), (b"rdb-only", b"1")):
-                self.client.exchange([b"REPLCONF", name, value])
-            self.client.send([b"PSYNC", b"?", b"-1"])
-            line = sync.read_line(self.client)
+            reply = sync.request_snapshot(self.client, CAPABILITY)
+        except sync.PsyncRefused as refused:
+            text = f"{self.address} refused to send a snapshot: {refused.line}"
+            raise TransferError(Reason.SOURCE_UNAVAILABLE, text) from None
         except (ClusterError, LinkError) as error:
             raise transfer_error(error, Reason.SOURCE_UNAVAILABLE) from None
-        words = line.split()
-        if len(words) < 3 or words[0] != "+FULLRESYNC":
-            self.close()
-            raise TransferError(
-                Reason.SOURCE_UNAVAILABLE, f"{self.address} refused to send a snapshot: {line}"
-            )
         now_ms = time.time_ns() // 1_000_000
         self.taken_at_ms = min(now_ms, self.shard.complete_ms or now_ms)
-        self.replid, self.offset = words[1], int(words[2])
+        self.replid, self.offset = reply.replid, reply.offset
 
     def close(self) -> None:
         """Close the link, which makes the server abort the snapshot."""

@@ -47,15 +47,6 @@ class StreamPosition:
     database: int = 0
 
 
-@dataclass(frozen=True, slots=True)
-class _PsyncReply:
-    """A parsed +CONTINUE or +FULLRESYNC reply."""
-
-    continues: bool
-    replid: str
-    offset: int
-
-
 class ReplicationLink:
     """A replication link to one source, read by its own thread."""
 
@@ -140,30 +131,21 @@ class ReplicationLink:
 
     # The connection and its thread.
 
-    def _psync(self, position: StreamPosition | None) -> _PsyncReply:
+    def _psync(self, position: StreamPosition | None) -> sync.PsyncReply:
         node = self._find()
         client = self._client = TransferClient(node.client.options, node.client.host, node.client.port)
         client.connect()
-        for capability in self._capabilities:
-            client.exchange([b"REPLCONF", b"capa", capability])  # Old servers reply with an error.
+        sync.announce(client, *self._capabilities)
         client.exchange([b"REPLCONF", b"version", VALKEY_RELEASE_READ])
         self._is_observer = not isinstance(client.exchange([b"REPLCONF", b"observer", b"1"]), ErrorReply)
         if self._allows_migrations and not self._is_observer:
             self._is_awaited = _is_redoubt_cluster(client)
-        words = (
-            [b"?", b"-1"] if position is None else [position.replid.encode(), b"%d" % (position.offset + 1)]
-        )
-        client.send([b"PSYNC", *words])
-        line = sync.read_line(client)
-        answer = line.split()
-        if answer and answer[0] == "+CONTINUE" and position is not None:
-            return _PsyncReply(True, answer[1] if len(answer) > 1 else position.replid, position.offset)
-        if len(answer) > 2 and answer[0] == "+FULLRESYNC":
-            return _PsyncReply(False, answer[1], int(answer[2]))
-        client.close()
-        is_forbidden = line.startswith(FORBIDDEN)
-        reason = Reason.SOURCE_FORBIDS if is_forbidden else Reason.SOURCE_UNAVAILABLE
-        raise TransferError(reason, f"{node.address} refused PSYNC with {line!r}")
+        try:
+            return sync.psync(client, None if position is None else (position.replid, position.offset))
+        except sync.PsyncRefused as refused:
+            is_forbidden = refused.line.startswith(FORBIDDEN)
+            reason = Reason.SOURCE_FORBIDS if is_forbidden else Reason.SOURCE_UNAVAILABLE
+            raise TransferError(reason, f"{node.address} refused PSYNC with {refused.line!r}") from None
 
     def _run(self) -> None:
         while not self._is_stopped:
