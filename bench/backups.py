@@ -25,9 +25,10 @@ from typing import Final
 
 from bench.latency import percentile
 from bench.persistence import Process
-from bench.snapshots import Traffic, bytes_of, occupied_bytes, send, waits
+from bench.snapshots import Traffic, bytes_of, occupied_bytes, waits
 from bench.support.report import WRITE_HELP, Report
 from bench.support.servers import commands
+from bench.support.workloads import batches, send_batches
 
 TITLE: Final = "Backup overhead"
 QUIET_S: Final = 20.0
@@ -58,7 +59,9 @@ def fill(port: int, keys: int, value_bytes: int) -> None:
     draw = Random(1)
     for first in range(0, keys, 20_000):
         part = range(first, min(first + 20_000, keys))
-        send(port, [[b"SET", b"key:%d" % number, draw.randbytes(value_bytes)] for number in part])
+        send_batches(
+            port, batches([b"SET", b"key:%d" % number, draw.randbytes(value_bytes)] for number in part)
+        )
 
 
 def measure(command: list[str], options: argparse.Namespace, report: Report, column: str) -> bool:

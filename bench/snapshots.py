@@ -23,7 +23,7 @@ from bench.latency import percentile
 from bench.persistence import Process
 from bench.support.report import BUILDS_HELP, WRITE_HELP, Report, display_name
 from bench.support.servers import BUILDS, NEWEST_REDIS, peers
-from bench.support.workloads import Words, batches, encoded
+from bench.support.workloads import Words, batches, encoded, send_batches
 
 TITLE: Final = "Snapshots under load"
 GOAL_FORKLESS: Final = 1.15
@@ -128,7 +128,7 @@ def measure(command: list[str], options: argparse.Namespace) -> Outcome:
         for first in range(0, keys, 20_000):
             part = range(first, min(first + 20_000, keys))
             sets = [[b"SET", b"key:%d" % number, draw.randbytes(value_bytes)] for number in part]
-            send(server.port, sets)
+            send_batches(server.port, batches(iter(sets)))
         traffic = Traffic(server.port, keys, value_bytes, options.rate, options.writes)
         traffic.start()
         time.sleep(QUIET_SECONDS)
@@ -149,18 +149,6 @@ def measure(command: list[str], options: argparse.Namespace) -> Outcome:
         return outcome
     finally:
         server.clean()
-
-
-def send(port: int, sets: list[Words]) -> None:
-    """Run commands that have status replies, without flushing the server first."""
-    with socket.create_connection(("127.0.0.1", port)) as connection:
-        replies = connection.makefile("rb")
-        for batch in batches(iter(sets)):
-            connection.sendall(batch.data)
-            for _ in range(batch.count):
-                reply = replies.readline()
-                if reply[:1] != b"+":
-                    raise SystemExit(f"filling failed: {reply!r}")
 
 
 def report_results(column: str, outcome: Outcome, report: Report) -> None:

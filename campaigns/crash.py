@@ -102,10 +102,7 @@ class Writer(threading.Thread):
                     wanted = b"*2\r\n+OK\r\n+OK\r\n" if in_one else b"+OK\r\n"
                     received = b""
                     while not received.endswith(wanted):
-                        data = link.recv(4096)
-                        if not data:
-                            return
-                        received += data
+                        received += self.client.receive()
                     self.acknowledged = number
                     self.acknowledged_s.append(time.monotonic())
         except OSError:

@@ -33,6 +33,7 @@ WAIT_MS_MAX = 60_000  # The timeout argument of a command such as WAIT or MIGRAT
 # Polling starts fast and slows down, so that a long wait costs little CPU.
 POLL_S_MIN = 0.005
 POLL_S_MAX = 0.2
+RECEIVE_BYTES = 1 << 18
 
 
 def as_bytes(word: bytes | str | int) -> bytes:
@@ -43,20 +44,24 @@ def as_bytes(word: bytes | str | int) -> bytes:
 class Connection:
     """A blocking client of a real server."""
 
-    def __init__(self, port: int, host: str = "127.0.0.1") -> None:
-        self.socket = socket.create_connection((host, port), timeout=PROCESS_TIMEOUT_S)
+    def __init__(self, port: int, host: str = "127.0.0.1", timeout_s: float = PROCESS_TIMEOUT_S) -> None:
+        self.socket = socket.create_connection((host, port), timeout_s)
         self.decoder = ReplyDecoder()
 
     def send(self, data: bytes) -> None:
         self.socket.sendall(data)
 
+    def receive(self) -> bytes:
+        """Return the next bytes, bypassing the decoder. Raise ConnectionError if the server closes first."""
+        data = self.socket.recv(RECEIVE_BYTES)
+        if not data:
+            raise ConnectionError("closed by the server")
+        return data
+
     def read(self) -> Any:
         """Return the next reply. Raise ConnectionError if the server closes first."""
         while (reply := self.decoder.next()) is NEED_MORE:
-            data = self.socket.recv(1 << 18)
-            if not data:
-                raise ConnectionError("closed by the server")
-            self.decoder.feed(data)
+            self.decoder.feed(self.receive())
         return reply
 
     def ask(self, *words: bytes | str | int) -> Any:
@@ -68,7 +73,7 @@ class Connection:
         """Return everything until the server closes."""
         rest = self.decoder.take_rest()
         try:
-            while data := self.socket.recv(1 << 18):
+            while data := self.socket.recv(RECEIVE_BYTES):
                 rest += data
         except ConnectionResetError:
             pass

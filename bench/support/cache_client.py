@@ -96,16 +96,7 @@ class CacheClient:
                 self._database = database
                 pieces.append(b"SELECT %d\r\n" % database)
             pieces.append(command)
-        link, received = self.member.client.socket, b""
-        link.sendall(b"".join(pieces))
-        while received.count(b"\n") < len(pieces):
-            data = link.recv(MIB)
-            if not data or b"-" in data:
-                raise SystemExit(
-                    f"{self.member.profile.command[0]} answered {data[data.find(b'-') :][:200]!r}"
-                )
-            received += data
-        return received.replace(b"+OK", b"").split()
+        return [line for line in self.member.client.exchange_lines(pieces) if line != b"+OK"]
 
 
 def set_command(name: bytes, length: int, ttl_ms: int) -> bytes:

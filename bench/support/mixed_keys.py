@@ -76,11 +76,4 @@ def _shard_of(key: bytes, count: int) -> int:
 
 def _pipeline(master: Member, commands: list[list[bytes]]) -> list[bytes]:
     """Send commands whose replies have one line each."""
-    master.client.socket.sendall(b"".join(map(encode_command, commands)))
-    replies = b""
-    while replies.count(b"\n") < len(commands):
-        data = master.client.socket.recv(1 << 16)
-        if not data or b"-" in data:
-            raise SystemExit(f"{master.name} answered {data[data.find(b'-') :][:200]!r}")
-        replies += data
-    return replies.splitlines()
+    return master.client.exchange_lines([encode_command(command) for command in commands])

@@ -174,10 +174,15 @@ def batches(commands: Iterator[Words]) -> list[Batch]:
 
 
 def fill(port: int, filling: list[Batch]) -> None:
-    """Flush the server and send the batches. Every reply must be a status or an integer."""
+    """Flush the server and send the batches."""
+    send_batches(port, [Batch([[b"FLUSHALL"]]), *filling])
+
+
+def send_batches(port: int, filling: list[Batch]) -> None:
+    """Send the batches over a new connection. Every reply must be a status or an integer."""
     with socket.create_connection(("127.0.0.1", port)) as connection:
         replies = connection.makefile("rb")
-        for batch in [Batch([[b"FLUSHALL"]]), *filling]:
+        for batch in filling:
             connection.sendall(batch.data)
             for _ in range(batch.count):
                 reply = replies.readline()

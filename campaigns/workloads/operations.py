@@ -7,12 +7,11 @@ member that last served the key, and the next member after a failure.
 
 from __future__ import annotations
 
-import socket
 from collections.abc import Callable, Sequence
 from typing import Any, Final
 
-from redoubt.resp.decoder import NeedMore, ReplyDecoder
 from redoubt.resp.replies import ErrorReply, ProtocolError, encode_command
+from testbed import processes
 
 Address = tuple[str, int]
 Command = Sequence[str]
@@ -34,9 +33,8 @@ class Connection:
 
     def __init__(self, address: Address, password: str) -> None:
         """Connect and authenticate, or raise Refused."""
-        self._decoder = ReplyDecoder()
         try:
-            self._socket = socket.create_connection(address, TIMEOUT_S)
+            self._link = processes.Connection(address[1], address[0], TIMEOUT_S)
         except OSError as error:
             raise Refused(f"no connection: {error}") from None
         try:
@@ -49,26 +47,15 @@ class Connection:
 
     def ask(self, commands: Sequence[Command]) -> list[Any]:
         """Send a pipeline and return its replies. On failure, close the connection and raise Unanswered."""
-        replies: list[Any] = []
         try:
-            self._socket.sendall(b"".join(encode_command([w.encode() for w in words]) for words in commands))
-            while len(replies) < len(commands):
-                while isinstance(reply := self._decoder.next(), NeedMore):
-                    data = self._socket.recv(65536)
-                    if not data:
-                        raise Unanswered("the connection ended")
-                    self._decoder.feed(data)
-                replies.append(reply)
+            self._link.send(b"".join(encode_command([w.encode() for w in words]) for words in commands))
+            return [self._link.read() for _ in commands]
         except (OSError, ProtocolError) as error:
             self.close()
             raise Unanswered(str(error)) from None
-        except Unanswered:
-            self.close()
-            raise
-        return replies
 
     def close(self) -> None:
-        self._socket.close()
+        self._link.close()
 
 
 class SingleAttemptClient:

@@ -6,6 +6,7 @@ Callers compare the raw replies with the expected bytes, and decode only after a
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Any, Final
 
 from redoubt.resp.decoder import NEED_MORE, ReplyDecoder
@@ -17,7 +18,6 @@ Word = bytes | str | int
 # The reply to this command marks the end of a pipeline. No value contains the text.
 END_COMMAND: Final = encode_command([b"ECHO", b"end of pipeline"])
 END_REPLY: Final = b"$15\r\nend of pipeline\r\n"
-RECEIVE_BYTES: Final = 1 << 18
 # Enough of a reply to hold any error message.
 HEAD_BYTES: Final = 1024
 
@@ -63,6 +63,17 @@ class Client(Connection):
         self.begin(commands)
         return self.finish()
 
+    def exchange_lines(self, commands: Sequence[bytes]) -> list[bytes]:
+        """Run encoded commands with status or integer replies. An error reply is a violation."""
+        self.send(b"".join(commands))
+        raw = b""
+        while raw.count(b"\n") < len(commands):
+            raw += self.receive()
+        if has_error(raw):
+            error = next(line for line in raw.splitlines() if line.startswith(b"-"))
+            raise Violation(f"a pipelined command failed: {error[1:].decode(errors='replace')}")
+        return raw.splitlines()
+
     def begin(self, commands: bytes) -> None:
         """Send a pipeline. `finish` or `discard` reads the replies."""
         self.send(commands + END_COMMAND)
@@ -70,7 +81,7 @@ class Client(Connection):
     def finish(self) -> bytes:
         raw = bytearray()
         while not raw.endswith(END_REPLY):
-            raw += self._receive()
+            raw += self.receive()
         return bytes(raw[: -len(END_REPLY)])
 
     def discard(self) -> bytes:
@@ -78,15 +89,9 @@ class Client(Connection):
         head = tail = b""
         try:
             while tail != END_REPLY:
-                data = self._receive()
+                data = self.receive()
                 head += data[: HEAD_BYTES - len(head)]
                 tail = (tail + data[-len(END_REPLY) :])[-len(END_REPLY) :]
         except ConnectionError:
             return head if head.startswith(b"-") else b""
         return head
-
-    def _receive(self) -> bytes:
-        data = self.socket.recv(RECEIVE_BYTES)
-        if not data:
-            raise ConnectionError("closed by the server")
-        return data
