@@ -27,10 +27,8 @@ from campaigns.memory.checks import check_contents, check_emptied, check_recover
 from campaigns.memory.parity.check import parity
 from campaigns.memory.phases import churn, clients, connections, copies, growth
 from campaigns.memory.round import Round
-from redoubt_operator.resource.spec import (
-    ClusterSpec,
-    PersistenceMode,
-)
+from redoubt_operator.resource.spec import ClusterSpec
+from redoubt_operator.resource.storage import PersistenceMode
 from redoubt_operator.resource.topology import Topology
 from testbed.pods.client import Violation
 from testbed.pods.member import Member

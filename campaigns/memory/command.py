@@ -20,7 +20,7 @@ from random import SystemRandom
 
 from campaigns.memory.campaign import PHASES, POLICIES, Options, run_round
 from campaigns.server_options import add_server_options
-from redoubt_operator.resource.spec import PersistenceMode
+from redoubt_operator.resource.storage import PersistenceMode
 from testbed.pods.limits import find_cgroup_parent
 
 

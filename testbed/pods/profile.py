@@ -15,7 +15,8 @@ import yaml
 
 from redoubt_operator.resource.directives import LUA_LIMIT, MEMORY_LIMIT, directives, sized_directives
 from redoubt_operator.resource.maxmemory import maxmemory_for, memory_limit_bytes
-from redoubt_operator.resource.spec import ClusterSpec, EvictionPolicy, InvalidSpec, read_spec
+from redoubt_operator.resource.memory import EvictionPolicy
+from redoubt_operator.resource.spec import ClusterSpec, InvalidSpec, read_spec
 from redoubt_operator.resource.tls import TlsMode, phase_directives
 from redoubt_operator.resource.topology import PROTOCOL, Topology, sentinel_directives, topology_directives
 from testbed.pods.limits import find_cgroup_parent

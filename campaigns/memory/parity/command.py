@@ -20,7 +20,7 @@ from campaigns.memory.parity.cases import FIXED_CASES, Case, Choices, Form, draw
 from campaigns.memory.parity.check import run_cases, summarize
 from campaigns.memory.parity.workloads import WORKLOADS
 from campaigns.server_options import add_server_options
-from redoubt_operator.resource.spec import PersistenceMode
+from redoubt_operator.resource.storage import PersistenceMode
 from testbed.pods.profile import pod_profile
 
 

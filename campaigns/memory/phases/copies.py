@@ -11,7 +11,7 @@ from typing import Final
 from campaigns.memory.dataset import RATES, Dataset
 from campaigns.memory.round import ROOMY_LEVELS, Round
 from redoubt.resp.replies import ErrorReply
-from redoubt_operator.resource.spec import PersistenceMode
+from redoubt_operator.resource.storage import PersistenceMode
 from testbed.pods.client import Violation
 from testbed.pods.member import Member
 from testbed.pods.shard import SLOT_LAST, Shard, wait_until

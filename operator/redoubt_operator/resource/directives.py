@@ -20,7 +20,8 @@ from redoubt_operator.resource.maxmemory import (
     maxmemory_for,
 )
 from redoubt_operator.resource.restart_values import RESTART_VALUES
-from redoubt_operator.resource.spec import ClusterSpec, PersistenceMode
+from redoubt_operator.resource.spec import ClusterSpec
+from redoubt_operator.resource.storage import PersistenceMode
 from redoubt_operator.resource.tls import PARTIAL_CHAIN, TlsMode
 from redoubt_operator.resource.topology import HIDDEN, PROTOCOL, sentinel_directives
 

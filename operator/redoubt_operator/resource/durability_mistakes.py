@@ -6,7 +6,8 @@ Each combination works as documented and can be intended, so none makes the spec
 from typing import Final
 
 from redoubt_operator.resource.durability import WhenUnavailable
-from redoubt_operator.resource.spec import ClusterSpec, PersistenceMode
+from redoubt_operator.resource.spec import ClusterSpec
+from redoubt_operator.resource.storage import PersistenceMode
 from redoubt_operator.resource.topology import Topology
 
 VOTERS_MIN: Final = 3

@@ -9,7 +9,8 @@ from collections.abc import Iterator, Mapping
 from difflib import get_close_matches
 from typing import Final
 
-from redoubt_operator.resource.spec import ClusterSpec, Resources
+from redoubt_operator.resource.memory import Resources
+from redoubt_operator.resource.spec import ClusterSpec
 
 STANDARD_NAMES: Final = ("cpu", "memory", "ephemeral-storage")
 # A longer number is intended: Kubernetes itself prints 1.2Gi as 1288490188800m.

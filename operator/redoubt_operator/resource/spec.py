@@ -1,7 +1,8 @@
 """The typed spec of a RedoubtCluster, with the default, description and limits of every field.
 
-These dataclasses are the only declaration of the fields. The CRD schema, docs/reference/api.md and the parser
-derive from them. The API server does not write defaults into the resource, so GitOps tools see no drift.
+These dataclasses, and those of the sections that they import, are the only declaration of the fields. The CRD
+schema, docs/reference/api.md and the parser derive from them. The API server does not write defaults into the
+resource, so GitOps tools see no drift.
 
 `read_spec` never raises on user input. An error that the CRD cannot reject yields an `InvalidSpec`, which
 sets the Stalled condition.
@@ -9,10 +10,8 @@ sets the Stalled condition.
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
-from enum import StrEnum
-from typing import Any, Final, TypeAlias, cast
+from typing import Any, Final, cast
 
-from redoubt_operator.model.names import GROUP
 from redoubt_operator.resource import references
 from redoubt_operator.resource.archive import Archive, check_archive
 from redoubt_operator.resource.auth import Auth, check_auth
@@ -25,12 +24,14 @@ from redoubt_operator.resource.failover import Failover
 from redoubt_operator.resource.field_metadata import about
 from redoubt_operator.resource.hibernation import HibernationSchedule, check_hibernation_schedule
 from redoubt_operator.resource.maintenance import MaintenanceWindow
+from redoubt_operator.resource.memory import Memory, Resources
 from redoubt_operator.resource.network import Network, check_network
 from redoubt_operator.resource.object_metadata import ObjectMetadata, check_object_metadata
 from redoubt_operator.resource.parsing import read_object
 from redoubt_operator.resource.placement import Placement
-from redoubt_operator.resource.pod_extensions import PodExtensions, check_extensions
+from redoubt_operator.resource.pod_template import PodTemplate, check_pod_template
 from redoubt_operator.resource.sites import Sites, check_sites
+from redoubt_operator.resource.storage import Persistence, PersistenceMode, Storage
 from redoubt_operator.resource.tls import Tls, TlsMode, check_tls
 from redoubt_operator.resource.topology import ONE_SHARD, Topology
 from redoubt_operator.resource.user_policy import UserPolicy, check_user_policy
@@ -40,229 +41,6 @@ SHARDS_MAX: Final = 100
 REPLICAS_MAX: Final = 5
 CONFIG_ENTRIES_MAX: Final = 100  # CEL needs a bound to estimate the cost of a rule.
 DEFAULT_IMAGE: Final = "redoubt-server:0.1.0"
-
-
-Json: TypeAlias = Any
-
-
-class EvictionPolicy(StrEnum):
-    """The values of `maxmemory-policy`."""
-
-    NOEVICTION = "noeviction"
-    ALLKEYS_LRU = "allkeys-lru"
-    VOLATILE_LRU = "volatile-lru"
-    ALLKEYS_LFU = "allkeys-lfu"
-    VOLATILE_LFU = "volatile-lfu"
-    ALLKEYS_RANDOM = "allkeys-random"
-    VOLATILE_RANDOM = "volatile-random"
-    VOLATILE_TTL = "volatile-ttl"
-    ALLKEYS_LRM = "allkeys-lrm"
-    VOLATILE_LRM = "volatile-lrm"
-
-
-class Reclaim(StrEnum):
-    """The retention policy for volumes when the resource is deleted."""
-
-    RETAIN = "Retain"
-    DELETE = "Delete"
-
-
-class PersistenceMode(StrEnum):
-    """The kind of persistence in /data."""
-
-    NONE = "none"
-    RDB = "rdb"
-    AOF = "aof"
-
-
-class Fsync(StrEnum):
-    """The values of `appendfsync`."""
-
-    ALWAYS = "always"
-    EVERYSEC = "everysec"
-    NO = "no"
-
-
-@dataclass(frozen=True, slots=True)
-class Resources:
-    """Requests and limits of the `server` container."""
-
-    requests: Mapping[str, str] = field(
-        default_factory=dict, metadata=about("CPU and memory requests.", quantities=True)
-    )
-    limits: Mapping[str, str] = field(
-        default_factory=dict,
-        metadata=about(
-            "CPU and memory limits. A server's `maxmemory` derives from its memory limit.", quantities=True
-        ),
-    )
-
-
-@dataclass(frozen=True, slots=True)
-class Memory:
-    """The maxmemory and eviction settings."""
-
-    percent_of_limit: int | None = field(
-        default=None,
-        metadata=about(
-            "`maxmemory` as a percentage of the container's memory limit. If unset, the operator computes "
-            "`maxmemory` by subtracting headroom for the process, buffers and snapshots.",
-            minimum=10,
-            maximum=90,
-        ),
-    )
-    eviction_policy: EvictionPolicy = field(
-        default=EvictionPolicy.NOEVICTION,
-        metadata=about(
-            "Eviction policy (`maxmemory-policy`) that applies when a server reaches `maxmemory`."
-        ),
-    )
-
-
-@dataclass(frozen=True, slots=True)
-class Storage:
-    """Settings of each member's PersistentVolumeClaim."""
-
-    size: str = field(
-        default="",
-        metadata=about(
-            "Size of each PersistentVolumeClaim. Volumes can grow but not shrink.",
-            required=True,
-            quantity=True,
-            max_length=32,
-        ),
-    )
-    class_name: str | None = field(
-        default=None,
-        metadata=about(
-            "Name of the StorageClass. If unset, the default StorageClass is used. Changing this field "
-            "replaces the members in a rolling update.",
-            refers_to=references.OBJECT_OR_NONE,
-            max_length=253,
-        ),
-    )
-    reclaim: Reclaim = field(
-        default=Reclaim.RETAIN,
-        metadata=about(
-            "Retention policy for PersistentVolumeClaims when the RedoubtCluster is deleted. `Retain` keeps "
-            "the claims, and a new RedoubtCluster with the same name adopts the claims. `Delete` deletes "
-            "the claims and their data."
-        ),
-    )
-    auto_replace: bool = field(
-        default=True,
-        metadata=about(
-            "Replaces a member whose volume is on a lost node or has damaged files, if the master has the "
-            "data. `reclaim` applies to the old claim."
-        ),
-    )
-
-    @property
-    def request(self) -> str:
-        """The fields that a pending claim cannot change, as the claim records them."""
-        return self.size if self.class_name is None else f"{self.size},class={self.class_name}"
-
-
-@dataclass(frozen=True, slots=True)
-class Persistence:
-    """The RDB and AOF settings."""
-
-    mode: PersistenceMode | None = field(
-        default=None,
-        metadata=about(
-            "`none` disables persistence. `rdb` writes RDB snapshots at shutdown and at the save points in "
-            "`config.save` (by default `3600 1 300 100 60 10000`). `aof` adds an append-only file (AOF). "
-            "Changes apply without a restart. If unset, the mode is `rdb` with `storage` and `none` "
-            "without. Without `storage`, the files are lost with the Pod."
-        ),
-    )
-    fsync: Fsync = field(
-        default=Fsync.EVERYSEC,
-        metadata=about("AOF fsync policy (`appendfsync`). Applies only in mode `aof`."),
-    )
-
-
-@dataclass(frozen=True, slots=True)
-class PodTemplate(PodExtensions):
-    """Settings that the operator merges into member Pods or job Pods."""
-
-    labels: Mapping[str, str] = field(
-        default_factory=dict, metadata=about("Additional Pod labels. The prefix `redoubt.dev/` is reserved.")
-    )
-    annotations: Mapping[str, str] = field(
-        default_factory=dict,
-        metadata=about("Additional Pod annotations. The prefix `redoubt.dev/` is reserved."),
-    )
-    node_selector: Mapping[str, str] = field(
-        default_factory=dict, metadata=about("Node labels that a node must have to run the Pods.")
-    )
-    tolerations: tuple[Json, ...] = field(
-        default=(), metadata=about("Tolerations of the Pods.", max_items=50)
-    )
-    affinity: Mapping[str, Json] = field(
-        default_factory=dict,
-        metadata=about(
-            "Affinity rules of the Pods. A `podAntiAffinity` replaces the anti-affinity that `placement` "
-            "generates."
-        ),
-    )
-    topology_spread_constraints: tuple[Json, ...] = field(
-        default=(),
-        metadata=about(
-            "Topology spread constraints to add to the constraints that `placement` generates.", max_items=20
-        ),
-    )
-    image_pull_secrets: tuple[Json, ...] = field(
-        default=(), metadata=about("References to Secrets for pulling images.", max_items=20)
-    )
-    image_pull_policy: str | None = field(
-        default=None,
-        metadata=about("Image pull policy of the main container.", enum=("Always", "IfNotPresent", "Never")),
-    )
-    priority_class_name: str | None = field(
-        default=None,
-        metadata=about(
-            "Name of the Pods' PriorityClass.", refers_to=references.OBJECT_OR_NONE, max_length=253
-        ),
-    )
-    service_account_name: str | None = field(
-        default=None,
-        metadata=about(
-            "Name of the Pods' ServiceAccount. The ServiceAccount token is not mounted.",
-            refers_to=references.OBJECT_OR_NONE,
-            max_length=253,
-        ),
-    )
-    scheduler_name: str | None = field(
-        default=None, metadata=about("Name of the scheduler for the Pods.", max_length=253)
-    )
-    runtime_class_name: str | None = field(
-        default=None,
-        metadata=about(
-            "Name of the Pods' RuntimeClass.", refers_to=references.OBJECT_OR_NONE, max_length=253
-        ),
-    )
-    user: str | None = field(
-        default=None,
-        metadata=about(
-            "Source of the user and group IDs. `Image` runs as UID and GID 10001. `Platform` leaves the IDs "
-            "to an admission controller, such as OpenShift's restricted-v2 SCC. Defaults to `Image`.",
-            enum=("Image", "Platform"),
-        ),
-    )
-    termination_grace_period_seconds: int | None = field(
-        default=None,
-        metadata=about(
-            "Seconds allowed after SIGTERM, in which a member switches over and saves its final snapshot. "
-            "Defaults to `30` or more for members, by their size, and `10` for job Pods.",
-            minimum=5,
-            maximum=3600,
-        ),
-    )
-    resources: Resources | None = field(
-        default=None,
-        metadata=about("Requests and limits that override `spec.resources` or the defaults of a job Pod."),
-    )
 
 
 @dataclass(frozen=True, slots=True)
@@ -557,8 +335,8 @@ def read_spec(raw: Mapping[str, Any]) -> ClusterSpec | InvalidSpec:
         spec = replace(spec, config=config, config_mistakes=mistakes, bad_references=bad_references)
         check_auth(spec.auth, (user.name for user in spec.users), faults)
         check_tls(raw.get("tls") or {}, faults)
-        _check_template(spec.pod_template, "spec.podTemplate", faults)
-        _check_template(spec.job_pod_template, "spec.jobPodTemplate", faults)
+        check_pod_template(spec.pod_template, "spec.podTemplate", faults)
+        check_pod_template(spec.job_pod_template, "spec.jobPodTemplate", faults)
         check_object_metadata(spec.object_metadata, faults)
         check_network(spec.network, faults)
         check_users(spec.users, faults)
@@ -578,11 +356,3 @@ def read_spec(raw: Mapping[str, Any]) -> ClusterSpec | InvalidSpec:
             check_sites(spec.sites, raw, faults)
             spec = replace(spec, users=(*spec.users, spec.sites.link_user))
     return InvalidSpec(tuple(faults)) if faults else spec
-
-
-def _check_template(template: PodTemplate, where: str, faults: list[str]) -> None:
-    check_extensions(template, where, faults)
-    for what, entries in (("labels", template.labels), ("annotations", template.annotations)):
-        for name in entries:
-            if name.startswith(f"{GROUP}/"):
-                faults.append(f"{where}.{what}: {name} uses the reserved prefix {GROUP}/")

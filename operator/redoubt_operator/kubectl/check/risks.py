@@ -13,7 +13,8 @@ from redoubt_operator.resource import quantity
 from redoubt_operator.resource.auth import DefaultUser
 from redoubt_operator.resource.maxmemory import memory_limit_bytes
 from redoubt_operator.resource.placement import SpreadRule
-from redoubt_operator.resource.spec import ClusterSpec, PersistenceMode, Reclaim
+from redoubt_operator.resource.spec import ClusterSpec
+from redoubt_operator.resource.storage import PersistenceMode, Reclaim
 from redoubt_operator.resource.tls import TlsMode
 from redoubt_operator.resource.topology import Topology
 

@@ -26,7 +26,7 @@ from redoubt_operator.model import names
 from redoubt_operator.plan.core.jobs import Phase
 from redoubt_operator.plan.core.messages import counted
 from redoubt_operator.plan.scaling.hibernation import HIBERNATED
-from redoubt_operator.resource.spec import PersistenceMode
+from redoubt_operator.resource.storage import PersistenceMode
 
 LOG_LINES: Final = 20  # The client adds at most one error line per second after a result.
 # A kubelet can miss a changed annotation until its next periodic sync, 90 s later. Each change causes a sync.

@@ -18,7 +18,8 @@ from redoubt_operator.plan.core.deletion_hints import deletion_hint, kept_files_
 from redoubt_operator.plan.core.draft import Blocker
 from redoubt_operator.plan.core.messages import named
 from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Shard
-from redoubt_operator.resource.spec import ClusterSpec, PersistenceMode
+from redoubt_operator.resource.spec import ClusterSpec
+from redoubt_operator.resource.storage import PersistenceMode
 
 UNPROVEN: Final = "Unproven"
 

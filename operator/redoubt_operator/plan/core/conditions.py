@@ -19,7 +19,7 @@ from redoubt_operator.model.timestamps import rfc3339, seconds
 from redoubt_operator.plan.core.messages import named
 from redoubt_operator.plan.core.slot_ownership import intersection
 from redoubt_operator.plan.core.view import ClusterView, ServerState
-from redoubt_operator.resource.spec import EvictionPolicy
+from redoubt_operator.resource.memory import EvictionPolicy
 
 CACHE_POLICIES: Final = frozenset(
     {

@@ -23,7 +23,8 @@ from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Sh
 from redoubt_operator.plan.failover import evidence
 from redoubt_operator.plan.failover.fenced import is_rest_fenced
 from redoubt_operator.plan.failover.quorum import VOTERS_MIN, voters, votes_missing
-from redoubt_operator.resource.spec import ClusterSpec, PersistenceMode
+from redoubt_operator.resource.spec import ClusterSpec
+from redoubt_operator.resource.storage import PersistenceMode
 
 TAKEOVER: Final = "CLUSTER FAILOVER TAKEOVER"
 TURN_S: Final = 3.0  # Several reconciles of a cluster that is not ready.

@@ -17,7 +17,8 @@ from redoubt_operator.model import names
 from redoubt_operator.model.observation import Manifest, Pod
 from redoubt_operator.plan.manifests.pod_resources import wanted_resources
 from redoubt_operator.resource import quantity
-from redoubt_operator.resource.spec import ClusterSpec, Resources
+from redoubt_operator.resource.memory import Resources
+from redoubt_operator.resource.spec import ClusterSpec
 
 DEFAULTED: Final = f"{names.GROUP}/default-resources"
 """An annotation of job Pods: the resources that the operator sized, and may therefore adjust."""

@@ -14,7 +14,8 @@ from redoubt_operator.model.custom_metadata import with_metadata
 from redoubt_operator.model.observation import ClusterMeta, Manifest, Observation, Unknown
 from redoubt_operator.model.selector_tags import is_tag
 from redoubt_operator.resource import directives
-from redoubt_operator.resource.spec import ClusterSpec, Reclaim
+from redoubt_operator.resource.spec import ClusterSpec
+from redoubt_operator.resource.storage import Reclaim
 from redoubt_operator.resource.tls import phase_directives
 from redoubt_operator.resource.topology import PROTOCOL, topology_directives
 

@@ -16,7 +16,8 @@ from typing import Final
 from redoubt_operator.model.observation import Pod, PodPhase, Quantities, ResizeState
 from redoubt_operator.plan.manifests.pods import resources, revision
 from redoubt_operator.resource import quantity
-from redoubt_operator.resource.spec import ClusterSpec, Resources
+from redoubt_operator.resource.memory import Resources
+from redoubt_operator.resource.spec import ClusterSpec
 
 MEMORY_LIMIT: Final = ("limits", "memory")
 

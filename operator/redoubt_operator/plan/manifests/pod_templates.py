@@ -7,7 +7,8 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any, Final
 
-from redoubt_operator.resource.spec import ClusterSpec, PodTemplate
+from redoubt_operator.resource.pod_template import PodTemplate
+from redoubt_operator.resource.spec import ClusterSpec
 
 # Together with the Pod's security context, this meets the restricted Pod Security level.
 RESTRICTED: Final = {"allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"]}}

@@ -30,7 +30,8 @@ from redoubt_operator.plan.manifests.pod_templates import merge_template
 from redoubt_operator.resource import directives, quantity
 from redoubt_operator.resource.maxmemory import maxmemory_bytes
 from redoubt_operator.resource.placement import AntiAffinity, Placement, Spread, SpreadRule
-from redoubt_operator.resource.spec import DEFAULT_IMAGE, ClusterSpec, PersistenceMode
+from redoubt_operator.resource.spec import DEFAULT_IMAGE, ClusterSpec
+from redoubt_operator.resource.storage import PersistenceMode
 
 TEMPLATE: Final = 4
 """Version of the Pod template. Increment the version with every change that running Pods lack.

@@ -27,7 +27,8 @@ from redoubt_operator.plan.core.draft import WAITING_S, Blocker, Draft, pod_dele
 from redoubt_operator.plan.core.messages import sentences
 from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Shard
 from redoubt_operator.plan.durability.blockers import has_proof
-from redoubt_operator.resource.spec import ClusterSpec, Reclaim
+from redoubt_operator.resource.spec import ClusterSpec
+from redoubt_operator.resource.storage import Reclaim
 
 NODE_LOST: Final = "NodeLost"
 FILES_DAMAGED: Final = "FilesDamaged"

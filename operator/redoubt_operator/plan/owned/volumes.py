@@ -17,7 +17,8 @@ from redoubt_operator.plan.core.draft import UNHURRIED_S, WAITING_S, Blocker, Dr
 from redoubt_operator.plan.core.view import ClusterView, Server, Shard, matches_storage
 from redoubt_operator.plan.manifests import objects
 from redoubt_operator.resource import quantity
-from redoubt_operator.resource.spec import ClusterSpec, Reclaim
+from redoubt_operator.resource.spec import ClusterSpec
+from redoubt_operator.resource.storage import Reclaim
 
 EXPANSION_S: Final = 300.0  # A cloud disk and its file system grow within about two minutes.
 SIZE_LIMITS: Final = ("requests.storage=", "per PersistentVolumeClaim is")  # Phrases of the API server.

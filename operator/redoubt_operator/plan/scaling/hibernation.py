@@ -24,7 +24,8 @@ from redoubt_operator.plan.core.messages import counted, named
 from redoubt_operator.plan.core.view import ClusterView, ServerState, Shard
 from redoubt_operator.plan.members.volume_replacement import is_reloading_damaged_files
 from redoubt_operator.resource import directives
-from redoubt_operator.resource.spec import ClusterSpec, PersistenceMode
+from redoubt_operator.resource.spec import ClusterSpec
+from redoubt_operator.resource.storage import PersistenceMode
 
 LAST_SNAPSHOT_S: Final = 3600  # Grace period, sized for a large dataset on a slow disk.
 HIBERNATED: Final = "Hibernated"

@@ -13,7 +13,8 @@ from redoubt_operator.plan.core.cache_curve import CacheCurve
 from redoubt_operator.plan.scaling.size import Size, larger_sizes
 from redoubt_operator.resource.autoscaling import Autoscaling
 from redoubt_operator.resource.maxmemory import maxmemory_for
-from redoubt_operator.resource.spec import ClusterSpec, EvictionPolicy
+from redoubt_operator.resource.memory import EvictionPolicy
+from redoubt_operator.resource.spec import ClusterSpec
 
 LRU_ERROR: Final = 0.02
 OTHER_ERROR: Final = 0.04

@@ -20,7 +20,8 @@ from redoubt_operator.plan.core.deletion_hints import unreachable_members_hint
 from redoubt_operator.plan.core.draft import SOON_S, WAITING_S, Blocker, Draft, pod_deletion, target
 from redoubt_operator.plan.core.messages import counted, sentences
 from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Shard
-from redoubt_operator.resource.spec import ClusterSpec, Reclaim
+from redoubt_operator.resource.spec import ClusterSpec
+from redoubt_operator.resource.storage import Reclaim
 
 
 def remove_empty_shards(spec: ClusterSpec, view: ClusterView, draft: Draft) -> None:

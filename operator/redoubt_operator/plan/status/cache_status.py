@@ -24,8 +24,9 @@ from redoubt_operator.resource.maxmemory import (
     maxmemory_for,
     memory_limit_bytes,
 )
+from redoubt_operator.resource.memory import EvictionPolicy
 from redoubt_operator.resource.quantity import format_bytes
-from redoubt_operator.resource.spec import ClusterSpec, EvictionPolicy
+from redoubt_operator.resource.spec import ClusterSpec
 
 # In percentage points.
 LARGE_CHANGE: Final = 3.0

@@ -9,7 +9,8 @@ from redoubt_operator.model.observation import ClusterMeta, Pod
 from redoubt_operator.plan.manifests.job_pods import archive_pod, backup_pod, migration_pod, restore_pod
 from redoubt_operator.plan.manifests.job_resources import with_observed_size, within_limit_ranges
 from redoubt_operator.plan.manifests.pods import pod, revision
-from redoubt_operator.resource.spec import ClusterSpec, Resources, read_spec
+from redoubt_operator.resource.memory import Resources
+from redoubt_operator.resource.spec import ClusterSpec, read_spec
 from redoubt_operator.runtime.backup_controller import read_backup
 
 META = ClusterMeta("shop", "demo", "uid", 1)
