@@ -33,8 +33,9 @@ from redoubt_operator.model.observation import KnownNode, MemberStatus
 from redoubt_operator.model.slots import SlotRange
 from redoubt_operator.model.timestamps import rfc3339
 from redoubt_operator.observe import projection
-from testbed.data_plane.model import DataPlane, Disk, Host, Refusal, Server
+from testbed.data_plane.model import DataPlane, Refusal
 from testbed.data_plane.replies import nodes_of, status_of
+from testbed.data_plane.state import Disk, Host, Server
 
 SCHEDULER: Final = "fleet"
 POLL_INTERVAL_S: Final = 0.5

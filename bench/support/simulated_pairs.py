@@ -15,7 +15,8 @@ from random import Random
 from bench.support.simulated_fleet import Cluster, Fleet, Member
 from redoubt.config.safety_timers import NODE_TIMEOUT_MS, RENEW_MS, REVOKED_MS, WITNESS_LEASE_MS
 from redoubt_operator.model.observation import KnownNode, MemberStatus
-from testbed.data_plane.model import Host, Refusal
+from testbed.data_plane.model import Refusal
+from testbed.data_plane.state import Host
 
 
 class PairMember(Member):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from redoubt_operator.model.observation import KnownNode, MemberStatus, Role, SlotStats
-from testbed.data_plane.model import Server, count, known_node, ranges
+from testbed.data_plane.state import Server, count, known_node, ranges
 
 
 def status_of(server: Server) -> MemberStatus:

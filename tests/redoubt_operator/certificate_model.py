@@ -16,7 +16,8 @@ from redoubt_operator.model.issuance import Issuance, read_issuance
 from redoubt_operator.model.observation import Certificates
 from redoubt_operator.plan.manifests.objects import CONFIG_FILE, TLS_CONFIG_FILE
 from redoubt_operator.resource.tls import Phase, Tls, TlsMode, phase_of
-from testbed.data_plane.model import Host, Refusal
+from testbed.data_plane.model import Refusal
+from testbed.data_plane.state import Host
 
 if TYPE_CHECKING:
     from tests.redoubt_operator.world import World

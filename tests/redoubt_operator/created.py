@@ -16,7 +16,7 @@ from redoubt_operator.resource import directives
 from redoubt_operator.resource.spec import ClusterSpec
 from redoubt_operator.resource.tls import PHASE_NAMES
 from redoubt_operator.resource.topology import PROTOCOL
-from testbed.data_plane.model import Host
+from testbed.data_plane.state import Host
 from tests.redoubt_operator.size_model import memory_limit, resources_of
 
 

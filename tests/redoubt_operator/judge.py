@@ -27,7 +27,7 @@ from redoubt_operator.model.names import OPERATOR_USER
 from redoubt_operator.model.observation import Member, PodPhase, Unknown
 from redoubt_operator.model.sample import Sample
 from redoubt_operator.plan.status.cluster_conditions import CONVERGING
-from testbed.data_plane.model import Host
+from testbed.data_plane.state import Host
 from tests.redoubt_operator.certificate_model import (
     judge_phases,
     recover_certificates,

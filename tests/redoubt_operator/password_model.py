@@ -27,7 +27,8 @@ from redoubt_operator.model.password_record import (
 from redoubt_operator.plan.manifests.pods import USERS_MOUNTED
 from redoubt_operator.plan.manifests.startup_config import startup_config
 from redoubt_operator.resource.internal_users import INTERNAL_USERS
-from testbed.data_plane.model import Host, Refusal, Server
+from testbed.data_plane.model import Refusal
+from testbed.data_plane.state import Host, Server
 
 if TYPE_CHECKING:
     from tests.redoubt_operator.world import World

@@ -13,7 +13,8 @@ from redoubt_operator.model.observation import NOT_QUERIED, ConfigRefusal, Seen,
 from redoubt_operator.model.password_record import AclUser, RecordSecret
 from redoubt_operator.model.user_requests import UserRequests
 from redoubt_operator.plan.auth.users import refusal_key
-from testbed.data_plane.model import Host, Refusal, Server
+from testbed.data_plane.model import Refusal
+from testbed.data_plane.state import Host, Server
 from tests.redoubt_operator.password_model import printed_rules
 
 if TYPE_CHECKING:

@@ -43,20 +43,10 @@ from redoubt_operator.plan.planner import plan
 from redoubt_operator.resource import directives
 from redoubt_operator.resource.spec import ClusterSpec
 from redoubt_operator.resource.spec_in_effect import spec_in_effect
-from testbed.data_plane.model import (
-    DataPlane,
-    Disk,
-    Host,
-    Refusal,
-    Server,
-    crash,
-    endpoints,
-    export_row,
-    is_ready,
-    mask,
-    ranges,
-)
+from testbed.data_plane.model import DataPlane, Refusal
+from testbed.data_plane.pods import crash, endpoints, is_ready
 from testbed.data_plane.replies import figures_of, nodes_of, status_of
+from testbed.data_plane.state import Disk, Host, Server, export_row, mask, ranges
 from testbed.data_plane.witnesses import Leases
 from tests.redoubt_operator.certificate_model import CertificateModel
 from tests.redoubt_operator.created import claim_of, config_of, labeled, patched, pod_of, told_name, with_uid

@@ -23,7 +23,7 @@ from redoubt_operator.model.slots import SLOTS
 from redoubt_operator.plan.manifests import pods
 from redoubt_operator.plan.planner import plan
 from redoubt_operator.plan.tls.phases import with_tls_phase
-from testbed.data_plane.model import ALL_SLOTS, count
+from testbed.data_plane.state import ALL_SLOTS, count
 from tests.redoubt_operator.histories import CHANGES, EXAMPLES, HISTORIES, SPECS, Fault
 from tests.redoubt_operator.judge import Judge, keys_of, live_through, recover
 from tests.redoubt_operator.world import SMALL

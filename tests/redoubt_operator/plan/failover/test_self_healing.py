@@ -31,7 +31,7 @@ from redoubt_operator.plan.failover.evidence import able_voters
 from redoubt_operator.plan.failover.quorum import votes_missing
 from redoubt_operator.plan.planner import plan
 from redoubt_operator.resource.spec import ClusterSpec
-from testbed.data_plane.model import Line
+from testbed.data_plane.state import Line
 from tests.redoubt_operator.views import kinds, look, message
 from tests.redoubt_operator.world import running
 

@@ -24,7 +24,7 @@ from redoubt_operator.model.observation import Container, ContainerState, Phase,
 from redoubt_operator.plan.manifests import pods
 from redoubt_operator.plan.planner import plan
 from redoubt_operator.resource.maxmemory import maxmemory_for
-from testbed.data_plane.model import Line
+from testbed.data_plane.state import Line
 from tests.redoubt_operator.views import kinds, look
 from tests.redoubt_operator.world import SMALL, World, running
 

@@ -8,7 +8,8 @@ from redoubt_operator.model.actions import CreatePod, DeletePod
 from redoubt_operator.model.observation import ApiRefusal, Container, ContainerState
 from redoubt_operator.plan.rollout.last_working_spec import HALTED_S, PAUSE_S_MAX
 from redoubt_operator.resource.spec import DEFAULT_IMAGE
-from testbed.data_plane.model import Refusal, crash
+from testbed.data_plane.model import Refusal
+from testbed.data_plane.pods import crash
 from tests.redoubt_operator.judge import Judge, keys_of
 from tests.redoubt_operator.world import SMALL, running
 

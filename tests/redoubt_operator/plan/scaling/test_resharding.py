@@ -16,7 +16,7 @@ from redoubt_operator.model.actions import (
 )
 from redoubt_operator.plan.manifests.pods import revision
 from redoubt_operator.plan.planner import plan
-from testbed.data_plane.model import count
+from testbed.data_plane.state import count
 from tests.marks import SLOW_MODULE
 from tests.redoubt_operator.views import blockers, kinds, look
 from tests.redoubt_operator.world import World, running
