@@ -156,3 +156,34 @@ def test_a_source_that_restarts_from_an_old_snapshot_stays_refused_after_a_refil
             follow.wait_for(lambda: follow.status().get("failures", 0) > failures + 1, "two more attempts")
             assert reports_loss(follow)
             assert everything([target]) == before
+
+
+@pytest.mark.parametrize("options", [NO_PSYNC, CAPPED], ids=["SCAN", "PSYNC"])
+def test_a_backup_without_a_replication_id_ends_the_refusal_and_a_saved_refill_does_not(options) -> None:
+    with redis_process(*options) as source, server_process(*CAPPED) as target:
+        set_keys(source, KEYS)
+        save(source)  # Like an AOF, the snapshot of a server without replicas has no replication ID.
+        snapshot = Path(source.directory, "dump.rdb")
+        backup = snapshot.rename(Path(source.directory, "backup"))
+        ask(source, "SET", "k1", "newer than the backup")
+        before = everything([source])
+        with following(address(source), target) as follow:
+            follow.wait_until_following()
+            source.kill()
+            snapshot.unlink(missing_ok=True)  # A full sync may have written the file.
+            source.start()
+            expect_refusal(follow)
+
+            set_keys(source, KEYS, size=2)
+            save(source)
+            source.kill()
+            source.start()
+            failures = follow.status()["failures"]
+            follow.wait_for(lambda: follow.status().get("failures", 0) > failures + 2, "three more attempts")
+            assert reports_loss(follow) and everything([target]) == before
+
+            source.kill()
+            backup.rename(snapshot)
+            source.start()
+            follow.wait_until_following()
+            assert everything([target]) == everything([source]) != before

@@ -93,6 +93,7 @@ class Follower:
         self._source_loss = ""
         """Stays set while the target has its copy, so that new writes to the source cannot hide the loss."""
         self._intact_masters: set[str] = set()
+        self._is_restored: dict[str, bool] = {}
         self._was_released: bool | None = None
         """Whether the target was open to applications when this process first connected."""
         self._foreign_keys = ""
@@ -388,8 +389,9 @@ class Follower:
         """Raise TransferError rather than replace the possibly only copy of the data."""
         if not self._source_loss:
             self._intact_masters.clear()
-        elif not target.has_positions() and ownership.may_have_data(source_shards, target):
-            self._source_loss = ""  # With PSYNC, `_resume` sees that the data is back.
+            self._is_restored.clear()
+        elif ownership.may_have_data(source_shards, target, self._is_restored, self._check_stop):
+            self._source_loss = ""
         if self._must_empty() or not target.has_all_keys():
             self._source_loss = ""
             return

@@ -16,6 +16,7 @@ from redoubt.data.key_slot import SLOTS, key_slot
 from redoubt.follow.origin import Origin
 from redoubt.follow.reader import Reader
 from redoubt.follow.target_shards import FollowTarget
+from redoubt.follow.values import Dumped, difference
 from redoubt.toolkit.transfer import error_hints
 from redoubt.toolkit.transfer.errors import Reason, TransferError
 from redoubt.toolkit.transfer.follower_keys import is_own
@@ -39,6 +40,15 @@ class _ShardState(NamedTuple):
     is_loading: bool
     continued_replids: set[str]
     """Like `replids`, but without the ID of a loaded snapshot that may be older than the target's copy."""
+
+
+class _Sample(NamedTuple):
+    keys: int
+    surviving: int
+
+    @property
+    def has_survived(self) -> bool:
+        return self.surviving >= self.keys * SURVIVING_SHARE_MIN
 
 
 def origin_of(sources: SourceTopology, source_shards: list[SourceShard], target: FollowTarget) -> Origin:
@@ -119,15 +129,26 @@ def has_restarted(source_shards: list[SourceShard], target: FollowTarget) -> boo
     return any(_is_unknown(_state_of(one, target), target) for one in source_shards)
 
 
-def may_have_data(source_shards: list[SourceShard], target: FollowTarget) -> bool:
-    """Return whether each master is the copied one, its promoted replica, or restored from its snapshot.
+def may_have_data(
+    source_shards: list[SourceShard],
+    target: FollowTarget,
+    is_restored: dict[str, bool],
+    on_batch: Callable[[], None],
+) -> bool:
+    """Return whether each master is the copied one, its promoted replica, or restored from its data.
 
-    A snapshot can be old, so `source_data_loss` must still count the keys.
+    A backup can be old, so `source_data_loss` must still count the keys. An AOF and many snapshots have no
+    replication ID, so only the values tell such a backup from keys that applications have written again.
+    `is_restored` keeps that result by run ID, because new writes change the values.
     """
-    states = (_state_of(one, target) for one in source_shards)
-    return all(
-        state.replids & target.followed_replids() or not _is_unknown(state, target) for state in states
-    )
+    states = [_state_of(one, target) for one in source_shards]
+    followed = target.followed_replids()
+    unknown = [state for state in states if _is_unknown(state, target) and not state.replids & followed]
+    for state in unknown:
+        if state.run_id not in is_restored and not state.is_loading:
+            sample = _sample(state.shard, target, _count_equal, on_batch)
+            is_restored[state.run_id] = sample is not None and sample.has_survived
+    return all(is_restored.get(state.run_id) for state in unknown)
 
 
 def check_same_master(source: Reader, target: FollowTarget) -> None:
@@ -223,23 +244,51 @@ def _shard_losses(
 
 def _missing_sample(source_shard: SourceShard, target: FollowTarget, on_batch: Callable[[], None]) -> str:
     """Describe a source master that has enough keys, but lacks most of the copied keys."""
+    sample = _sample(source_shard, target, _count_present, on_batch)
+    # A user that may only replicate is protected by the counts alone.
+    if sample is None or sample.keys < SAMPLE_KEYS_MIN or sample.has_survived:
+        return ""
+    return f"it had {sample.surviving} of {sample.keys} sampled keys of the target"
+
+
+def _sample(
+    source_shard: SourceShard,
+    target: FollowTarget,
+    count: Callable[[Reader, FollowTarget, int, list[bytes]], int],
+    on_batch: Callable[[], None],
+) -> _Sample | None:
+    """Count the survivors among some of the copied keys. Return None if the source forbids reading keys."""
     sampled = surviving = 0
     with closing(Reader(source_shard.find)) as source:
         for database, found in _key_batches(target, target.includes_database):
             on_batch()
             keys = list(filter(source_shard.has_key, found))
             try:
-                surviving += len(keys) - len(source.absent(database, keys))
+                surviving += count(source, target, database, keys) if keys else 0
             except TransferError as error:
                 if error.reason is Reason.SOURCE_FORBIDS:
-                    return ""  # A user that may only replicate is protected by the counts alone.
+                    return None
                 raise
             sampled += len(keys)
             if sampled >= SAMPLE_KEYS_MAX:
                 break
-    if sampled < SAMPLE_KEYS_MIN or surviving >= sampled * SURVIVING_SHARE_MIN:
-        return ""
-    return f"it had {surviving} of {sampled} sampled keys of the target"
+    return _Sample(sampled, surviving)
+
+
+def _count_present(source: Reader, target: FollowTarget, database: int, keys: list[bytes]) -> int:
+    return len(keys) - len(source.absent(database, keys))
+
+
+def _count_equal(source: Reader, target: FollowTarget, database: int, keys: list[bytes]) -> int:
+    """Count the keys that have the same value on both sides. The keys belong to one shard of the target."""
+    found, now_ms = source.read(database, keys)
+    copies = target.shard(keys[0]).reader.read(database, keys).keys
+    pairs = ((found[key], copies[key]) for key in keys)
+    return sum(
+        not difference(Dumped(one.payload), Dumped(copy.payload), now_ms)
+        for one, copy in pairs
+        if one and copy
+    )
 
 
 def _other_source(name: str) -> TransferError:
