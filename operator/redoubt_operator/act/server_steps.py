@@ -139,6 +139,7 @@ async def _send_database_back(
         names = [key for key in keys if isinstance(key, bytes)] if isinstance(keys, list) else []
         if not names:
             return
+        # The server sends this password only after the owner's member proof (commands/keys/migrate.py).
         # No REPLACE: if both servers have a key, the owner's value wins and the error is reported.
         login = ["AUTH2", owner.user or "default", owner.password]  # A nopass user rejects plain AUTH.
         where: list[str | int] = [ip, PORT_CLIENT, "", database, MIGRATE_TIMEOUT_MS, *login, "KEYS"]

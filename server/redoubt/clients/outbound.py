@@ -30,7 +30,8 @@ class Route(Enum):
 
     REPLICATION = auto()  # A master, the target of a slot migration, or a node that confirms slots.
     BUS = auto()
-    CLUSTER = auto()  # The target of MIGRATE, whose caller supplies the credentials.
+    CLUSTER = auto()  # The target of a client's MIGRATE, which may be any server.
+    REPAIR = auto()  # The target of the operator's MIGRATE, which is a member.
     SEARCH = auto()  # Another shard. It has the same requirepass, even in a cluster without replicas.
     SITE = auto()
 
@@ -38,7 +39,8 @@ class Route(Enum):
 def connect(state: ServerState, link: Link, route: Route, host: str, port: int, timeout_ms: int) -> None:
     """Connect a link. Its owner gets `opened` or `failed`. The timeout starts after the name is resolved."""
     has_cluster_tls = state.config.tls_cluster in ("yes", "prefer")
-    uses_cluster_tls = route in (Route.BUS, Route.CLUSTER) or (route is Route.SEARCH and has_cluster_tls)
+    is_cluster_route = route in (Route.BUS, Route.CLUSTER, Route.REPAIR)
+    uses_cluster_tls = is_cluster_route or (route is Route.SEARCH and has_cluster_tls)
     if route not in (Route.CLUSTER, Route.SITE) and state.trust.needs_proof(host):
         link.owner = PeerCheck(state, link.owner, host, route is Route.BUS)
     state.request(Dial(link, host, port, timeout_ms, uses_cluster_tls, route is Route.SITE))

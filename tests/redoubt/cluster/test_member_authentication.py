@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import shutil
 import socket
-from contextlib import ExitStack, closing, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 from pathlib import Path
 from random import Random
 
@@ -238,3 +238,56 @@ def test_only_an_older_operator_ends_the_authentication(start):
     assert member.status("exempt-ips") == b""
     member.ask("REDOUBT", "LEASE", 3)
     start("").replicate(member)
+
+
+@contextmanager
+def operator_session(member):
+    """Log in as the operator does, which challenges every server."""
+    with closing(member.connect()) as client:
+        client.ask("REDOUBT", "CHALLENGE", "0" * 64)
+        client.ask("AUTH", PASSWORD)
+        yield client
+
+
+def serving(member):
+    member.ask("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
+    until(lambda: b"cluster_state:ok" in member.ask("CLUSTER", "INFO"), "the node serves its slots")
+    return member
+
+
+def migrate(client, port):
+    client.ask("SET", "key", "value")
+    return client.ask("MIGRATE", HOST, port, "key", 0, 2000, "REPLACE", "AUTH2", "default", PASSWORD)
+
+
+@pytest.mark.process
+def test_the_repair_of_an_open_slot_sends_no_password_to_the_next_holder_of_an_address(start):
+    member = serving(start("one").trust("a"))
+    with socket.create_server((HOST, 0)) as listener, operator_session(member) as operator:
+        assert migrate(operator, listener.getsockname()[1]).text.startswith(b"IOERR")
+        with listener.accept()[0] as connection:
+            received = connection.recv(4096)
+        assert b"CHALLENGE" in received and PASSWORD.encode() not in received
+        assert operator.ask("GET", "key") == b"value"
+
+
+@pytest.mark.process
+def test_only_the_operator_needs_a_proof_from_the_target_of_migrate(start):
+    member, other = serving(start("one").trust("a")), serving(start("two").trust("b"))
+    with operator_session(member) as operator, closing(member.connect()) as client:
+        client.ask("AUTH", PASSWORD)
+        assert migrate(client, other.port).text == b"OK"  # This connection stays cached.
+        other.ask("DEL", "key")
+        assert migrate(operator, other.port).text.startswith(b"IOERR")
+        assert (other.ask("EXISTS", "key"), member.status("rejected-peers")) == (0, 1)
+        other.trust("a")
+        assert [migrate(operator, other.port).text for _ in range(2)] == [b"OK", b"OK"]
+        assert (member.ask("EXISTS", "key"), other.ask("GET", "key")) == (0, b"value")
+
+
+@pytest.mark.process
+def test_the_repair_of_an_open_slot_reaches_an_exempt_older_member(start):
+    member, older = serving(start("one").trust("a", HOST)), serving(start(""))
+    with operator_session(member) as operator:
+        assert migrate(operator, older.port).text == b"OK"
+    assert older.ask("GET", "key") == b"value"

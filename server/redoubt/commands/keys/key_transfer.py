@@ -59,9 +59,10 @@ def refused_by_target(error: ErrorReply) -> ErrorReply:
 
 
 class MigrateTarget:
-    """The address, database and credentials of a MIGRATE target."""
+    """The route, address, database and credentials of a MIGRATE target."""
 
-    def __init__(self, host: str, port: int, database: int, credentials: list[bytes]) -> None:
+    def __init__(self, route: Route, host: str, port: int, database: int, credentials: list[bytes]) -> None:
+        self.route = route
         self.host = host
         self.port = port
         self.database = database
@@ -83,9 +84,10 @@ class TargetLink(Link):
         self.idle_since_ms = 0
 
     def matches(self, target: MigrateTarget) -> bool:
-        """Return whether this link has the target's address and credentials."""
+        """Return whether this link has the target's route, address and credentials."""
         own = self.target
-        return (own.host, own.port, own.credentials) == (target.host, target.port, target.credentials)
+        is_same_peer = own.route is target.route and own.host == target.host and own.port == target.port
+        return is_same_peer and own.credentials == target.credentials
 
 
 class Transfer(Waiter):
@@ -199,7 +201,7 @@ class Transfers(TransfersHook):
         link = TargetLink(self, target)
         link.transfer = transfer
         transfer.link = link
-        outbound.connect(self.state, link, Route.CLUSTER, target.host, target.port, transfer.timeout_ms)
+        outbound.connect(self.state, link, target.route, target.host, target.port, transfer.timeout_ms)
 
     def _send(self, transfer: Transfer, link: TargetLink) -> None:
         transfer.due_ms = self.state.now_ms + transfer.timeout_ms

@@ -12,6 +12,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from redoubt.clients import holds
+from redoubt.clients.outbound import Route
 from redoubt.command_table.declare import (
     ACCESS,
     DELETE,
@@ -112,7 +113,9 @@ def migrate(ctx: Session, argv: list[bytes]) -> Reply:
         port = 0
     if not 0 < port <= PORT_MAX:
         return NOT_WRITTEN  # Redis parses an invalid port as 0 and fails to connect
-    target = MigrateTarget(argv[1].decode(errors="replace"), port, database, options.credentials)
+    # Only the operator and the members send REDOUBT CHALLENGE. The operator migrates keys only to members.
+    route = Route.REPAIR if ctx.introduction.checks_identity else Route.CLUSTER
+    target = MigrateTarget(route, argv[1].decode(errors="replace"), port, database, options.credentials)
     transfer = Transfer(ctx, target, keys, timeout_ms if timeout_ms > 0 else TIMEOUT_DEFAULT_MS)
     transfer.is_copy = options.is_copy
     transfer.is_replacing = options.is_replacing
