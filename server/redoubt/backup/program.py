@@ -76,7 +76,7 @@ def run(words: list[str], environment: Mapping[str, str]) -> int:
 
 
 def _discard_output() -> None:
-    """Keep the flush at exit from failing on a closed pipe."""
+    """Keep the flush at exit from failing on a closed pipe or a full disk."""
     os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
 
 
@@ -261,8 +261,15 @@ def _open(args: argparse.Namespace, environment: Mapping[str, str]) -> Outcome:
         )
     stored = partial(unpack, store, manifest.name, manifest.shards[args.shard], identity)
     where = f"{store.url}/{manifest.name}, shard {args.shard}"
-    export(stored, where, sys.stdout.buffer, FORMATS.get(args.rdb_format))
-    sys.stdout.buffer.flush()
+    try:
+        export(stored, where, sys.stdout.buffer, FORMATS.get(args.rdb_format))
+        sys.stdout.buffer.flush()
+    except BrokenPipeError:
+        raise
+    except OSError as error:  # The store raises only TransferError.
+        _discard_output()
+        text = f"cannot write to standard output: {error.strerror}. The exported file is incomplete"
+        raise TransferError(Reason.SPOOL_FULL, text) from None
     return {}, ""
 
 

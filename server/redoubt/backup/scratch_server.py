@@ -24,6 +24,7 @@ from redoubt.toolkit.options import ConnectionOptions
 from redoubt.toolkit.transfer.connections import TransferClient, info_fields
 from redoubt.toolkit.transfer.disconnections import describe_change, server_state
 from redoubt.toolkit.transfer.errors import Reason, TransferError
+from redoubt.toolkit.transfer.temporary_files import temporary_file_error
 
 DATABASES: Final = 10000
 """The largest value that the `databases` directive accepts."""
@@ -35,6 +36,7 @@ POLL_S: Final = 0.05
 LOG_CHARACTERS: Final = 600
 """The end of the log must fit in a Pod's termination message."""
 NEEDS_MEMORY: Final = "It needs enough memory for the largest shard"
+NEEDS_FILES: Final = "write the files of the temporary server"
 _DIRECTIVES: Final = (
     *("--port", "0", "--save", "", "--appendonly", "no", "--databases", str(DATABASES)),
     *("--maxmemory", "0", "--maxmemory-container-percent", "0", "--maxmemory-policy", "noeviction"),
@@ -50,22 +52,25 @@ _DIRECTIVES: Final = (
 def scratch_server(*directives: str, load_hint: str = "") -> Iterator[Node]:
     """Start a server and wait until any files that `directives` name are loaded.
 
-    Raises TransferError: BackupDamaged if no server could load the files, otherwise TargetUnavailable.
-    `load_hint` ends the message of BackupDamaged.
+    Raises TransferError: BackupDamaged if no server could load the files, SpoolFull if the temporary
+    directory takes no data, otherwise TargetUnavailable. `load_hint` ends the message of BackupDamaged.
     """
     with ExitStack() as stack:
         try:
             directory = stack.enter_context(tempfile.TemporaryDirectory(prefix="redoubt-verify-"))
             path, log = f"{directory}/socket", Path(directory, "log")
-            command = [sys.executable, "-u", "-m", "redoubt.backup.scratch_process", directory, *_DIRECTIVES]
-            command += ["--unixsocket", path, "--dir", directory, *directives]
-            with log.open("wb") as output:
-                # In its own session the server does not receive the terminal's signals before the tool does.
-                process = subprocess.Popen(
-                    command, stdin=subprocess.PIPE, stdout=output, stderr=output, start_new_session=True
-                )
+            output = stack.enter_context(log.open("wb"))
         except OSError as cause:
-            text = f"cannot start the temporary server: {cause}. Set TMPDIR to a writable directory"
+            raise temporary_file_error(NEEDS_FILES, cause) from None
+        command = [sys.executable, "-u", "-m", "redoubt.backup.scratch_process", directory, *_DIRECTIVES]
+        command += ["--unixsocket", path, "--dir", directory, *directives]
+        try:
+            # In its own session the server does not receive the terminal's signals before the tool does.
+            process = subprocess.Popen(
+                command, stdin=subprocess.PIPE, stdout=output, stderr=output, start_new_session=True
+            )
+        except OSError as cause:
+            text = f"cannot start the temporary server: {cause}"
             raise TransferError(Reason.TARGET_UNAVAILABLE, text) from None
         stack.enter_context(process)
         stack.callback(process.wait)
@@ -128,6 +133,11 @@ def _failure(
         cause = " ".join(damage.read_text(encoding="utf-8").split())[:LOG_CHARACTERS]
         cause = f"{cause.rstrip('. ')}. {load_hint}" if load_hint else cause
         return TransferError(Reason.BACKUP_DAMAGED, f"the temporary server cannot load the data: {cause}")
+    if process.returncode is not None and process.returncode > 0:
+        try:  # On a full disk, the server cannot log why it exits.
+            log.with_name("probe").write_bytes(b"probe")
+        except OSError as refusal:
+            return temporary_file_error(NEEDS_FILES, refusal)
     state = server_state(node.client) if process.returncode is None else {}
     if int(state.get("evicted_clients", "0")):
         what = f"closed the connection at its memory limit. {NEEDS_MEMORY}"

@@ -26,13 +26,13 @@ from redoubt.follow.target_shards import FollowTarget, TargetShard
 from redoubt.persist.rdb.reader import RdbSink
 from redoubt.resp.replies import ErrorReply
 from redoubt.toolkit.transfer.connections import text_of
-from redoubt.toolkit.transfer.error_hints import FREE_TEMPORARY_SPACE
-from redoubt.toolkit.transfer.errors import Reason, TargetFull, TransferError
+from redoubt.toolkit.transfer.errors import TargetFull
 from redoubt.toolkit.transfer.follower_keys import CONTROL, is_own
 from redoubt.toolkit.transfer.progress import Progress
 from redoubt.toolkit.transfer.replication_link import ReplicationLink, StreamPosition
 from redoubt.toolkit.transfer.source import SourceShard
 from redoubt.toolkit.transfer.targets import refusal
+from redoubt.toolkit.transfer.temporary_files import temporary_file_error
 
 PARTITIONS: Final = 128
 """The memory holds one partition of names. Each partition needs two open files."""
@@ -143,7 +143,7 @@ class KeyNames:
                 self._files[partition] = tempfile.TemporaryFile(dir=self._directory)  # noqa: SIM115
             self._files[partition].write(marshal.dumps(ref))
         except OSError as error:
-            raise _disk_error(error) from None
+            raise temporary_file_error("list the keys", error, self._directory) from None
 
     def read(self, partition: int) -> set[KeyRef]:
         """Return the keys of one partition."""
@@ -156,7 +156,7 @@ class KeyNames:
             while file.tell() < end:
                 refs.add(marshal.load(file))
         except OSError as error:
-            raise _disk_error(error) from None
+            raise temporary_file_error("list the keys", error, self._directory) from None
         return refs
 
     def close(self) -> None:
@@ -187,8 +187,3 @@ class _Lister(RdbSink):
         """Keep a library."""
         if library not in self._libraries:
             self._libraries.append(library)
-
-
-def _disk_error(error: OSError) -> TransferError:
-    text = f"cannot list the keys in the local spool directory: {error.strerror}. {FREE_TEMPORARY_SPACE}"
-    return TransferError(Reason.SPOOL_FULL, text)

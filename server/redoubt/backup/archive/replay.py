@@ -39,9 +39,10 @@ from redoubt.persist.rdb.reader import RdbReader, RdbSink
 from redoubt.persist.replay.renames import RENAMES_FIELD, parse_renames
 from redoubt.resp.replies import encode_command
 from redoubt.toolkit.transfer.connections import info_fields
-from redoubt.toolkit.transfer.error_hints import FREE_TEMPORARY_SPACE
 from redoubt.toolkit.transfer.errors import Reason, TransferError
+from redoubt.toolkit.transfer.temporary_files import temporary_file_error
 
+NEEDS_FILES: Final = "write a shard's snapshot and log"
 DIRECTORY: Final = "appendonlydir"
 BASE: Final = "appendonly.aof.1.base.rdb"
 INCREMENT: Final = "appendonly.aof.1.incr.aof"
@@ -89,7 +90,7 @@ class _Replay:
         try:
             directory = tempfile.TemporaryDirectory(prefix="redoubt-replay-")
         except OSError as error:
-            raise _disk_full(error) from None
+            raise temporary_file_error(NEEDS_FILES, error) from None
         with directory:
             has_migrations = self._write_files(Path(directory.name, DIRECTORY), base, stream)
             is_cluster = has_migrations and bool(self._timeline.manifest.shards[0].slots)
@@ -129,7 +130,7 @@ class _Replay:
                     has_migrations = has_migrations or MIGRATION in data or MIGRATION in tail + data[:16]
                     tail = (tail + data[-16:])[-16:]
         except OSError as error:
-            raise _disk_full(error) from None
+            raise temporary_file_error(NEEDS_FILES, error) from None
         return has_migrations
 
 
@@ -268,7 +269,7 @@ def _write_snapshot(path: Path, stream: Iterator[bytes]) -> None:
         with path.open("wb") as file:
             file.writelines(stream)
     except OSError as error:
-        raise _disk_full(error) from None
+        raise temporary_file_error(NEEDS_FILES, error) from None
 
 
 def _read_snapshot(path: Path, sink: RdbSink) -> None:
@@ -299,11 +300,3 @@ def _fields_of(snapshot: Path) -> dict[bytes, bytes]:
         except CorruptFile as error:
             raise TransferError(Reason.BACKUP_DAMAGED, str(error)) from None
     return fields.found
-
-
-def _disk_full(error: OSError) -> TransferError:
-    text = (
-        f"cannot write a shard's snapshot and log to the local temporary directory: {error.strerror}. "
-        f"{FREE_TEMPORARY_SPACE}"
-    )
-    return TransferError(Reason.SPOOL_FULL, text)

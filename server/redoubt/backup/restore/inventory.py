@@ -23,10 +23,10 @@ from redoubt.persist.rdb.reader import RdbSink
 from redoubt.persist.replay.markers import CATALOG_FIELD
 from redoubt.persist.value_types.registry import type_of
 from redoubt.search.service.catalog import Catalog, decode_records
-from redoubt.toolkit.transfer.error_hints import FREE_TEMPORARY_SPACE
 from redoubt.toolkit.transfer.errors import Reason, TransferError
 from redoubt.toolkit.transfer.follower_keys import is_own
 from redoubt.toolkit.transfer.targets import RESTORE_MARKER_KEY, Master, TransferTarget
+from redoubt.toolkit.transfer.temporary_files import temporary_file_error
 
 LARGE_BYTES: Final = 256 * 1024
 """A smaller value fits any `proto-max-bulk-len`, whose minimum is 1 MiB."""
@@ -89,7 +89,7 @@ class Inventory(RdbSink):
         try:
             self._file.flush()
         except OSError as error:
-            raise _no_space(error) from None
+            raise temporary_file_error("list the keys", error) from None
 
     def items(self) -> Iterator[Item]:
         """Yield the keys, skipping databases that have only expired keys."""
@@ -127,7 +127,7 @@ class Inventory(RdbSink):
         try:
             self._file.write(head + key)
         except OSError as error:
-            raise _no_space(error) from None
+            raise temporary_file_error("list the keys", error) from None
 
     def field(self, name: bytes, text: bytes) -> None:
         """Record a shard's search catalog."""
@@ -175,10 +175,3 @@ def _gone_ms(value: Value, expires_ms: int) -> int:
         if all(due):
             return min(max(due), expires_ms or max(due))
     return expires_ms
-
-
-def _no_space(error: OSError) -> TransferError:
-    text = (
-        f"cannot write the list of keys to the temporary directory: {error.strerror}. {FREE_TEMPORARY_SPACE}"
-    )
-    return TransferError(Reason.TARGET_UNAVAILABLE, text)

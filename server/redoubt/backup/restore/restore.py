@@ -11,9 +11,10 @@ permanent failure the restore removes its writes. The data is streamed and never
 from __future__ import annotations
 
 import tempfile
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
-from typing import Final
+from typing import IO, Final
 
 from redoubt.backup.interrupts import raise_if_interrupted
 from redoubt.backup.restore.indexes import Indexes
@@ -72,7 +73,7 @@ def restore(
         large_values = LargeValues(target)
         target.disconnect()
         point.check()
-        with tempfile.SpooledTemporaryFile(INVENTORY_MEMORY_BYTES) as file:
+        with _inventory_file() as file:
             inventory = Inventory(target, file, large_values)
             inventory.read(point)
             if skips_indexes:
@@ -83,6 +84,16 @@ def restore(
             return _Restore(point, target, inventory, progress).run()
     except ClusterError as error:
         raise transfer_error(error, Reason.TARGET_UNAVAILABLE) from None
+
+
+@contextmanager
+def _inventory_file() -> Iterator[IO[bytes]]:
+    file = tempfile.SpooledTemporaryFile(INVENTORY_MEMORY_BYTES)  # noqa: SIM115
+    try:
+        yield file
+    finally:
+        with suppress(OSError):  # Closing repeats a failed write, which the inventory has reported.
+            file.close()
 
 
 class _Restore:

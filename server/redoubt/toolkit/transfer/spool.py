@@ -16,8 +16,7 @@ from collections import deque
 from dataclasses import dataclass
 from typing import IO, Any, Final
 
-from redoubt.toolkit.transfer.error_hints import FREE_TEMPORARY_SPACE
-from redoubt.toolkit.transfer.errors import Reason, TransferError
+from redoubt.toolkit.transfer.temporary_files import temporary_file_error
 
 SEGMENT_BYTES: Final = 64 * 1024 * 1024
 
@@ -49,13 +48,7 @@ class Spool:
         try:
             self._write(data)
         except OSError as error:
-            # `tempfile.gettempdir` would write a probe file, which fails on a full disk.
-            directory = self._directory or tempfile.tempdir or os.environ.get("TMPDIR", "/tmp")
-            raise TransferError(
-                Reason.SPOOL_FULL,
-                f"cannot buffer the replication stream in the local directory {directory}: {error.strerror}. "
-                f"{FREE_TEMPORARY_SPACE}",
-            ) from None
+            raise temporary_file_error("buffer the replication stream", error, self._directory) from None
         with self._arrival:
             self.end += len(data)
             self._arrival.notify_all()
