@@ -454,6 +454,8 @@ class JobPod:
     """Shows whether the Pod still matches the spec, for jobs whose spec can change."""
     is_waiting: bool = False
     """Whether the kubelet has yet to start the main container."""
+    pending_since_s: float | None = None
+    """When the Pod was created, for as long as its main container has not started."""
 
 
 # --- The whole cluster ------------------------------------------------------------------------------------

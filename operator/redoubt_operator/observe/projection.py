@@ -194,6 +194,7 @@ def job_pod(manifest: Manifest) -> JobPod:
             str(status.get("message") or status.get("reason") or problem or "The Pod failed."),
         )
     owners = [one["uid"] for one in metadata.get("ownerReferences") or () if one.get("controller")]
+    has_started = exit_code is not None or "running" in state
     return JobPod(
         name=metadata["name"],
         uid=metadata["uid"],
@@ -206,6 +207,7 @@ def job_pod(manifest: Manifest) -> JobPod:
         report=job_report(str((ended or {}).get("message") or "")),
         problem=problem,
         is_waiting=bool(waiting),
+        pending_since_s=None if has_started else seconds(metadata.get("creationTimestamp")),
     )
 
 

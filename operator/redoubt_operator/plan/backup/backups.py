@@ -4,6 +4,9 @@ A job Pod (core/jobs.py) creates the backup. This module turns the job's state i
 fields and Events. A backup waits while its cluster's data is incomplete (core/completeness.py). A cluster
 that has lost data is still backed up, and that backup gets the mark `dataLost`.
 
+A Pod that does not start in time uses up an attempt, so a missing claim or Secret fails the backup in the
+end. A backup that waits for its cluster or for a quota only records Events, and never fails.
+
 A second Pod of the same name deletes the backups that a complete backup has displaced (retention.py).
 """
 
@@ -11,16 +14,20 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
+from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.condition_type import Condition
 from redoubt_operator.model.identity import copy_prefix
 from redoubt_operator.model.names import LABEL_SCHEDULE
 from redoubt_operator.model.observation import JobPod, Manifest
-from redoubt_operator.model.timestamps import rfc3339
+from redoubt_operator.model.timers import RETURN_S
+from redoubt_operator.model.timestamps import rfc3339, seconds
 from redoubt_operator.plan.core.completeness import Gap, GapReason, has_loss
 from redoubt_operator.plan.core.jobs import (
     BACKOFF_FIRST_S,
     BACKOFF_MAX_S,
+    EXIT_TEMPFAIL,
     POD_REFUSED,
+    START_GRACE_S,
     JobStatus,
     Phase,
     PodAction,
@@ -28,6 +35,7 @@ from redoubt_operator.plan.core.jobs import (
     print_job_status,
     read_job_status,
     refused,
+    start_failure,
 )
 from redoubt_operator.plan.core.messages import abridged, counted
 from redoubt_operator.plan.manifests.job_pods import backup_pod, prune_pod
@@ -109,6 +117,9 @@ def next_step(
     if isinstance(spec, InvalidSpec):
         wrong = JobStatus(Phase.FAILED, reason="InvalidSpec", message="; ".join(spec.messages))
         return _failed_step(resource, journal, wrong, spec, now_s)
+    if work is not None and (failure := start_failure(work, RETURN_S, now_s)):
+        report = {"reason": BlockerReason.POD_CANNOT_START.value, "message": failure}
+        work = replace(work, exit_code=EXIT_TEMPFAIL, report=report)
     if journal.is_over:
         own = work if work is not None and work.owner_uid == meta["uid"] else None
         return _clean_up(resource, spec, journal, source, own, expired, image, now_s)
@@ -118,7 +129,7 @@ def next_step(
             "the backup."
         )
         taken = JobStatus(Phase.PENDING, journal.attempts, reason="NameTaken", message=message)
-        return Step(_status(resource, taken, spec, {}, now_s))
+        return Step(_status(resource, taken, spec, {}, now_s), event=("Warning", taken.reason, message))
     after, pod_action = advance_job(journal, work, source.obstacle, now_s)
     found = dict(work.report) if work is not None and after.phase is Phase.COMPLETE else {}
     # The snapshots start at an unknown moment of the job, so a loss that is reported at any time counts.
@@ -143,7 +154,8 @@ def next_step(
     delete = work if pod_action is PodAction.DELETE else None
     if after.is_over and work is None:
         status["podDeleted"] = True
-    return Step(status, create, delete, _event(journal, after, status))
+    event = _event(journal, after, status) or _waiting_event(resource, after, work, now_s)
+    return Step(status, create, delete, event)
 
 
 def _clean_up(
@@ -202,6 +214,17 @@ def _event(before: JobStatus, after: JobStatus, status: Mapping[str, Any]) -> tu
             f"Attempt {after.attempts} failed with {after.reason} and will be retried: {after.message}",
         )
     return None
+
+
+def _waiting_event(
+    resource: Manifest, journal: JobStatus, work: JobPod | None, now_s: float
+) -> tuple[str, str, str] | None:
+    """Return a warning about an unusually long wait. The recorder merges the repetitions."""
+    cause = start_failure(work, START_GRACE_S, now_s)
+    age_s = now_s - (seconds(resource["metadata"].get("creationTimestamp")) or now_s)
+    if journal.reason == "Waiting" and age_s >= RETURN_S:  # By then, a new cluster has its Pods.
+        cause = journal.message
+    return ("Warning", "BackupWaiting", cause) if cause else None
 
 
 def _status(

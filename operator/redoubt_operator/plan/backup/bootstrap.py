@@ -29,12 +29,14 @@ from redoubt_operator.plan.core.draft import WAITING_S, Blocker, Draft
 from redoubt_operator.plan.core.jobs import (
     ATTEMPTS_MAX,
     EXIT_TEMPFAIL,
+    START_GRACE_S,
     UNLIMITED_ATTEMPTS,
     JobStatus,
     Phase,
     PodAction,
     advance_job,
     read_job_status,
+    start_failure,
     with_last_refusal,
 )
 from redoubt_operator.plan.core.view import ClusterView
@@ -50,6 +52,10 @@ PROGRESS_AGE_MS_MAX: Final = 5000
 """A healthy migration renews its progress twice a second."""
 LOST_TARGET_FAILURES: Final = 3
 """After this many attempts, the migration Pod has also failed to find the members by their DNS name."""
+START_HINT: Final = (
+    "Create the Secret or claim that the Pod waits for. If you correct spec.jobPodTemplate instead, delete "
+    "the Pod afterwards."
+)
 
 
 def bootstrap_status(spec: ClusterSpec, seen: Observation) -> JobStatus | None:
@@ -127,7 +133,22 @@ def reconcile_bootstrap(spec: ClusterSpec, view: ClusterView, draft: Draft, now_
         hint = KEEP_HINT if may_have_finished(after, view) else hint
         draft.block(Blocker(BlockerReason.RESTORE_FAILED, f"{after.reason}: {after.message}", hint))
     elif not after.is_over:
+        _report_stuck_pod(work, draft, now_s)
         draft.requeue(RESTORING_S)
+
+
+def _report_stuck_pod(work: JobPod | None, draft: Draft, now_s: float) -> None:
+    """Report a Pod that cannot start. It has no time limit, because a failed bootstrap is never retried."""
+    if work is not None and (evidence := start_failure(work, START_GRACE_S, now_s)):
+        draft.block(
+            Blocker(
+                BlockerReason.POD_CANNOT_START,
+                evidence,
+                START_HINT,
+                needs_action=bool(work.problem),  # Otherwise, the node may still be pulling the image.
+                suspects=("bootstrap", "jobPodTemplate"),
+            )
+        )
 
 
 def _without_pod(

@@ -81,7 +81,7 @@ def next_schedule_step(
 def _is_superseded(schedule: Manifest, backup: Manifest) -> bool:
     """Return whether a backup cannot start, and has settings that its schedule no longer has.
 
-    A Pod waits forever for a mistyped claim or Secret, and would block the backups of the corrected schedule.
+    A backup that waits for a mistyped cluster, claim or Secret would block those of the corrected schedule.
     """
     wanted = with_standard_names(BackupSpec, schedule["spec"]["backup"])
     is_edited = with_standard_names(BackupSpec, backup["spec"]) != wanted

@@ -14,6 +14,7 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import Any, Final
 
+from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.container_failures import OUT_OF_MEMORY
 from redoubt_operator.model.observation import JobPod, Observation
 from redoubt_operator.model.timestamps import rfc3339, seconds
@@ -28,6 +29,8 @@ POD_REFUSED: Final = "PodRefused"
 POD_REQUESTED: Final = "PodRequested"
 POD_RUNS: Final = "Running"
 POD_WAITS: Final = "PodWaits"
+START_GRACE_S: Final = BlockerReason.POD_CANNOT_START.type.grace_s
+"""A job Pod may wait as long as a member's Pod before the operator reports the wait."""
 # Operators up to commit 9e8ae098 stored the reason Running for a requested Pod, with this message.
 _OLDER_REQUESTED_TEXT: Final = "The Pod is starting."
 NEEDS_MEMORY: Final = (
@@ -121,6 +124,13 @@ def with_last_refusal(journal: JobStatus, seen: Observation, pod: str) -> JobSta
     """Report the previous reconcile's refusal of a Pod that is requested again. The executor backs off."""
     refusal = next((one for one in seen.api_refusals if one.subject == f"Pod {pod}"), None)
     return journal if refusal is None else refused(journal, refusal.text)
+
+
+def start_failure(work: JobPod | None, wait_s: float, now_s: float) -> str:
+    """Explain why a Pod has not started within `wait_s`, or return ""."""
+    if work is None or work.pending_since_s is None or now_s - work.pending_since_s < wait_s:
+        return ""
+    return f"Pod {work.name} cannot start: {work.problem or 'Kubernetes reports no cause.'}"
 
 
 def _start_attempt(
