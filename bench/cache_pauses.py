@@ -98,19 +98,14 @@ def main() -> None:
 
 
 def measure(name: str, profile: PodProfile) -> list[str]:
-    """Run the phases until a member dies, and return a row for the reads and a row for the writes."""
+    """Run the phases until a member dies or hangs, and return a row each for the reads and the writes."""
     with running_shard(profile) as shard, pinned([Master(name, *shard.members)]):
         reads, writes = Waits(shard.master.process.pid), Waits(shard.master.process.pid)
         outcome = "Completed"
         for phase, size_bytes in enumerate(VALUE_BYTES):
             print(f"{name}: values of {size_bytes} bytes", file=sys.stderr)
-            try:
-                run_phase(shard, batches_of(phase, profile.maxmemory_bytes), reads, writes)
-            except OSError:
-                if not shard.master.limit.was_exceeded:
-                    raise
-            if any(member.limit.was_exceeded for member in shard.members):
-                outcome = f"OOM-killed in phase {phase + 1} of {len(VALUE_BYTES)}"
+            if failure := failure_of(shard, batches_of(phase, profile.maxmemory_bytes), reads, writes):
+                outcome = f"{failure} in phase {phase + 1} of {len(VALUE_BYTES)}"
                 break
         else:
             shard.wait_for_replica()
@@ -131,6 +126,19 @@ def batches_of(phase: int, total_bytes: int) -> Iterator[bytes]:
         keys = [b"%d:%09d" % (phase - 1, (-use % hot) * HOT_STRIDE) for use in uses]
         stores = [b"%b%09d%b" % (head, number * depth + at, tail) for at in range(depth)]
         yield b"".join([*stores, encoded([b"TOUCH", *keys]) if keys else b""])
+
+
+def failure_of(shard: Shard, batches: Iterator[bytes], reads: Waits, writes: Waits) -> str:
+    """Run a phase, and return what ended it early, or ""."""
+    failure = ""
+    try:
+        run_phase(shard, batches, reads, writes)
+    except TimeoutError:  # Before it kills a process, the kernel can spend a long time on reclaiming pages.
+        failure = "Stopped replying"
+    except OSError:
+        if not shard.master.limit.was_exceeded:
+            raise
+    return "OOM-killed" if any(member.limit.was_exceeded for member in shard.members) else failure
 
 
 def run_phase(shard: Shard, batches: Iterator[bytes], reads: Waits, writes: Waits) -> None:
