@@ -40,11 +40,11 @@ from bench.support.report import (
     table_of,
 )
 from bench.support.servers import BUILDS, peers
-from testbed.pods.client import RECEIVE_BYTES, Violation, encode
+from testbed.pods.client import Violation, encode
 from testbed.pods.member import Member
 from testbed.pods.profile import NO_FAILURE_DETECTION, PodProfile, pod_profile
 from testbed.pods.shard import Shard, running_shard
-from testbed.processes import anonymous_bytes
+from testbed.processes import RECEIVE_BYTES, anonymous_bytes
 
 SECTION: Final = "A cache of mixed sizes"
 TYPICAL_BYTES: Final = (2_000, 30_000, 8_000, 100_000)

@@ -120,13 +120,13 @@ def source(module: str) -> str:
 
 def test_documented_modules_and_their_options_exist() -> None:
     """An option stands in the module itself, or in one of its folder that it imports."""
-    found = printed(MODULE) | {(CAMPAIGNS[name][0], rest) for name, rest in printed(CAMPAIGN)}
+    found = printed(MODULE) | {(f"campaigns.{CAMPAIGNS[name][0]}", rest) for name, rest in printed(CAMPAIGN)}
     assert len(found) > 20
     for module, rest in sorted(found):
         text = source(module)
         beside = re.findall(rf"^from ({module.partition('.')[0]}\.[\w.]+) import", text, re.MULTILINE)
         texts = [text, *(source(one) for one in beside if not is_namespace(one))]
-        options = re.findall(r"--[a-z-]+", rest)
+        options = re.findall(r"--(?!help)[a-z-]+", rest)  # argparse adds --help.
         assert [one for one in options if not any(f'"{one}"' in text for text in texts)] == [], module
 
 

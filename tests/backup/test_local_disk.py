@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from redoubt.backup.archive.replay import CLUSTER_DIRECTIVES
 from redoubt.backup.restore import restore
 from redoubt.backup.scratch_server import scratch_server
 from redoubt.toolkit.transfer.errors import Reason, TransferError
@@ -64,7 +65,7 @@ def test_a_temporary_server_that_gets_no_directory(temporary_directory: Path) ->
 
 
 def test_a_temporary_server_that_cannot_write_its_files(temporary_directory: Path) -> None:
-    with full_disk(temporary_directory), scratch_server("--appendonly", "yes"):
+    with full_disk(temporary_directory), scratch_server(*CLUSTER_DIRECTIVES):
         pass
 
 

@@ -1,4 +1,7 @@
-"""Report a failure of the tools' temporary files, so that no server or store gets the blame."""
+"""Report a failure of the tools' temporary files, so that no server or store gets the blame.
+
+Backups, restores and migrations keep replication streams, lists of keys and snapshots on the local disk.
+"""
 
 from __future__ import annotations
 
