@@ -47,12 +47,13 @@ class Result(NamedTuple):
 
 
 POD: Final = ("CPU time in a Pod",)
+MIXED_CACHES: Final = ("A cache of mixed sizes", "A larger cache of mixed sizes")
 RATIOS: Final = (
     Headline("CPU time of single requests", POD, "^(?!Pipelined|BGSAVE|Full sync|Connect|Geometric)"),
     Headline("CPU time of pipelined requests", POD, "^Pipelined"),
     Headline("CPU time of applications", ("Applications",)),
     Headline("CPU time of saves, loads and full syncs", ("Snapshots of each shape",)),
-    Headline("CPU time and waits in a full cache", ("A cache of mixed sizes",), "^(CPU time|Reads)"),
+    Headline("CPU time and waits in a full cache", MIXED_CACHES, "^(CPU time|Reads)"),
     Headline("CPU time of text search", ("Large search results", "Smaller indexes")),
     Headline("Restarts with search indexes", ("Search restarts", "Vector restarts and memory")),
     Headline("Data that fits in a Pod", ("Capacity",)),

@@ -46,7 +46,9 @@ from testbed.pods.profile import NO_FAILURE_DETECTION, PodProfile, pod_profile
 from testbed.pods.shard import Shard, running_shard
 from testbed.processes import RECEIVE_BYTES, anonymous_bytes
 
+LIMIT_MIB: Final = 256
 SECTION: Final = "A cache of mixed sizes"
+LARGER_SECTION: Final = "A larger cache of mixed sizes"
 TYPICAL_BYTES: Final = (2_000, 30_000, 8_000, 100_000)
 # How many times a phase writes `maxmemory` before its steady state.
 SETTLING_TURNOVERS: Final = 1.5
@@ -153,7 +155,9 @@ class Application:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description="Measure a full cache of mixed value sizes.")
-    parser.add_argument("--limit-mib", type=int, default=256, help="Memory limit. Default: %(default)s.")
+    parser.add_argument(
+        "--limit-mib", type=int, default=LIMIT_MIB, help="Memory limit. Default: %(default)s."
+    )
     parser.add_argument("--mb-per-s", type=float, default=20, help="Write rate. Default: %(default)s.")
     parser.add_argument("--rounds", type=int, default=3, help="Runs of each server. Default: %(default)s.")
     parser.add_argument("--seed", type=int, default=1, help="Seed of the first round. Default: %(default)s.")
@@ -170,7 +174,8 @@ def main() -> None:
             profile = cache_profile(command, options.limit_mib << 20)
             with running_shard(profile) as shard:
                 results[name].append(measure(name, shard, options.mb_per_s * 1e6, seed))
-    publish(summary(results, options.limit_mib), SECTION, options.write)
+    section = LARGER_SECTION if options.limit_mib > LIMIT_MIB else SECTION
+    publish(summary(results, options.limit_mib), section, options.write)
 
 
 def cache_profile(command: list[str], limit_bytes: int) -> PodProfile:
