@@ -64,13 +64,22 @@ class Chunks:
 
 
 class _ErrorRecorder:
-    """Wraps an output and records its exception."""
+    """Wraps an output, records its first exception, and passes on no data after that.
+
+    pyrage writes its buffer again after a failure, and ignores a failure of its last write.
+    """
 
     def __init__(self, output: Output) -> None:
         self._output = output
         self.error: Exception | None = None
 
+    def check(self) -> None:
+        """Raise the recorded exception, if any."""
+        if self.error is not None:
+            raise self.error
+
     def write(self, data: bytes) -> int:
+        self.check()
         try:
             return self._output.write(data)
         except Exception as error:
@@ -126,6 +135,7 @@ def pack(rdb: Iterator[bytes], output: Output, recipient: Any) -> None:
         else:
             while data := packed.read(READ_BYTES):
                 target.write(data)
+        target.check()
     except Exception as error:
         raise chunks.error or target.error or error from None
 
@@ -141,6 +151,7 @@ def unpack(store: Store, backup: str, shard: ShardCopy, identity: Any, output: O
         else:
             while data := chunks.read():
                 opener.write(data)
+        target.check()
     except Exception as error:
         if (known := chunks.error or target.error) is not None:
             raise known from None
