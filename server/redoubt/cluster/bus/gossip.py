@@ -105,7 +105,7 @@ class Gossip:
             if not node.flags & MYSELF:
                 if node.is_suspected or node.is_failed or not self._may_be_pinged(node):
                     return 0
-                due_ms = min(due_ms, min(node.pong_received_ms + period_ms, node.heard_ms + silence_ms) + 1)
+                due_ms = min(due_ms, min(node.pong_received_ms + period_ms, node.contact_ms + silence_ms) + 1)
         return due_ms
 
     def _announce_changes(self, now_ms: int) -> None:

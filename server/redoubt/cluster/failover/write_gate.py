@@ -3,9 +3,12 @@
 Both questions have one answer: yes until `deadline_ms`, the end of this master's lease. Each tick moves that
 deadline to the earliest of:
 
-- two thirds of the node timeout after a majority of the voters was last heard
+- two thirds of the node timeout after the last contact with a majority of the voters
 - half the node timeout from now, because a frozen process wakes up with an old view
 - the end of the witness lease (`witness_lease.py`)
+
+A contact is an answer, or a PING, which a voter sends after its previous PING was answered. Other messages,
+such as PUBLISH, keep arriving from a voter that no longer hears this master and is about to replace it.
 
 The gate closes when the deadline passes, when a process gets its first role, and when too many voters refuse
 connections or are suspected. Writes then wait, and later succeed or receive MOVED. If the cluster state
@@ -67,8 +70,7 @@ class WriteGate:
         """Return whether this master is confirmed, and has renewed each of its leases since this time."""
         if not self.is_confirmed(now_ms) or self.lease.renewed_ms() < since_ms:
             return False
-        heard_ms = [voter.heard_ms for voter in self.topology.other_voters()]
-        return not self.needs_quorum() or self._of_majority(heard_ms) >= since_ms
+        return not self.needs_quorum() or self._majority_contact_ms() >= since_ms
 
     def is_needed(self) -> bool:
         """Return whether this node is a master that depends on voters or on witnesses."""
@@ -153,8 +155,7 @@ class WriteGate:
         deadline_ms = self.lease.end_ms()
         if self.needs_quorum():
             timeout_ms = self.state.config.cluster_node_timeout
-            heard_ms = self._of_majority([voter.heard_ms for voter in self.topology.other_voters()])
-            majority_ms = heard_ms + majority_lease_ms(timeout_ms)
+            majority_ms = self._majority_contact_ms() + majority_lease_ms(timeout_ms)
             deadline_ms = min(deadline_ms, majority_ms, now_ms + stall_ms(timeout_ms))
         if now_ms <= deadline_ms:
             self.open(deadline_ms)
@@ -215,6 +216,9 @@ class WriteGate:
 
     # The voters.
 
+    def _majority_contact_ms(self) -> int:
+        return self._of_majority([voter.contact_ms for voter in self.topology.other_voters()])
+
     def _of_majority(self, times_ms: list[int]) -> int:
         """Return the latest time that a majority has reached, given a time for each other voter."""
         needed = self.topology.other_votes_needed()
@@ -230,12 +234,12 @@ class WriteGate:
         if is_asking:
             self._asked_ms = now_ms
         others = self.topology.other_voters()
-        heard = len([voter for voter in others if now_ms - voter.heard_ms <= quiet_ms])
+        heard = len([voter for voter in others if now_ms - voter.contact_ms <= quiet_ms])
         missing = max(self.topology.other_votes_needed(), VOTERS_HEARD_MIN) - heard
         first = int(self.state.random.random() * len(others))  # so that nodes do not all ping the same voters
         for voter in others[first:] + others[:first]:
             owes_answer = is_asking and voter.answered_ms < max(self._closed_ms, now_ms - quiet_ms)
-            is_quiet = not voter.ping_sent_ms and now_ms - voter.heard_ms > quiet_ms
+            is_quiet = not voter.ping_sent_ms and now_ms - voter.contact_ms > quiet_ms
             if owes_answer or (is_quiet and missing > 0):
                 missing -= 1
                 self.gossip.ping(voter, now_ms)
