@@ -9,9 +9,10 @@ from pathlib import Path
 
 import pytest
 
+from redoubt.follow.ownership import SAMPLE_KEYS_MIN
 from testbed.follow import Follow, everything, following, set_keys
 from testbed.preloaded import server_process
-from testbed.process_cluster import AT_ONCE, address, ask, save
+from testbed.process_cluster import AT_ONCE, address, ask, cluster, save
 from testbed.processes import ServerProcess, redis_process, until
 
 pytestmark = pytest.mark.process
@@ -49,6 +50,11 @@ def reports_loss(follow: Follow) -> bool:
 def expect_refusal(follow: Follow) -> None:
     follow.wait_for(lambda: reports_loss(follow) or not ask(follow.target, "EXISTS", "k1"), "a verdict")
     assert len(everything([follow.target])) == KEYS
+
+
+def expect_unchanged(follow: Follow, before: dict) -> None:
+    follow.wait_for(lambda: reports_loss(follow) or everything([follow.target]) != before, "a verdict")
+    assert everything([follow.target]) == before
 
 
 def expect_copy(follow: Follow, source: ServerProcess) -> None:
@@ -187,3 +193,63 @@ def test_a_backup_without_a_replication_id_ends_the_refusal_and_a_saved_refill_d
             source.start()
             follow.wait_until_following()
             assert everything([target]) == everything([source]) != before
+
+
+@pytest.mark.parametrize("options", [NO_PSYNC, CAPPED], ids=["SCAN", "PSYNC"])
+def test_a_refusal_outlasts_restarts_of_the_refilled_source_and_of_the_tool(options) -> None:
+    with redis_process(*options) as source, server_process(*CAPPED) as target:
+        set_keys(source, KEYS)
+        before = everything([source])
+        with following(address(source), target) as follow:
+            follow.wait_until_following()
+            source.kill()
+            Path(source.directory, "dump.rdb").unlink(missing_ok=True)
+            source.start()
+            expect_refusal(follow)
+        set_keys(source, KEYS, size=2)
+        save(source)
+        source.kill()
+        source.start()
+        ask(target, "DEL", "redoubt:follow")  # the verdict of the previous process
+        with following(address(source), target) as follow:
+            expect_unchanged(follow, before)
+
+
+@pytest.mark.parametrize("options", [NO_PSYNC, CAPPED], ids=["SCAN", "PSYNC"])
+@pytest.mark.parametrize("size", [1, 2], ids=["same values", "other values"])
+def test_a_source_that_restarts_empty_and_is_filled_while_the_tool_is_down(options, size: int) -> None:
+    with redis_process(*options) as source, server_process(*CAPPED) as target:
+        set_keys(source, SAMPLE_KEYS_MIN)
+        before = everything([source])
+        with following(address(source), target) as follow:
+            follow.wait_until_following()
+        source.kill()
+        Path(source.directory, "dump.rdb").unlink(missing_ok=True)
+        source.start()
+        set_keys(source, SAMPLE_KEYS_MIN, size)
+        ask(source, "SET", "new", "1")
+        with following(address(source), target) as follow:
+            if size == 1:
+                follow.wait_for(lambda: ask(target, "EXISTS", "new"), "the copy")
+            else:
+                expect_unchanged(follow, before)
+
+
+@pytest.mark.parametrize("options", [NO_PSYNC, CAPPED], ids=["SCAN", "PSYNC"])
+@pytest.mark.parametrize("source_state", ["empty", "down"])
+def test_the_other_shards_survive_if_the_target_loses_a_shard_too(options, source_state: str) -> None:
+    with redis_process(*options) as source, cluster(3) as target:
+        set_keys(source, KEYS)
+        with following(address(source), target[0]) as follow:
+            follow.wait_until_following()
+        source.kill()
+        ask(target[1], "FLUSHALL")
+        surviving = everything(target)
+        assert 0 < len(surviving) < KEYS
+        if source_state == "empty":
+            Path(source.directory, "dump.rdb").unlink(missing_ok=True)
+            source.start()
+        with following(address(source), target[0]) as follow:
+            follow.wait_for(lambda: follow.status().get("failures") or not everything(target), "a verdict")
+            assert len(follow.cut_over("--source-lost")["cutover"]["incompleteSlots"]) == 1
+        assert everything(target) == surviving

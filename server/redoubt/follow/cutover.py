@@ -284,9 +284,12 @@ def open_without_source(
     """Open the target with the writes that have arrived from a lost source. Raises TransferError."""
     stale = 0 if replicator is None else replicator.drain()
     is_mixed = any(shard.earlier_replids is not None for shard in target.shards)
+    incomplete = [f"{first}-{last}" for shard in target.incomplete_shards() for first, last in shard.slots]
     wait_for_replicas([shard.node for shard in target.shards])
     open_target(target)
     results: Outcome = {"heldMs": 0, "verifiedKeys": None, "staleKeys": stale, "mixedCopy": is_mixed}
+    if incomplete:
+        results["incompleteSlots"] = incomplete
     if target.may_have_dropped_keys():
         results["earlyExpiry"] = True
     if current_at_s := min(shard.current_at_s for shard in target.shards):

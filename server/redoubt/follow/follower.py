@@ -90,10 +90,7 @@ class Follower:
         """The target had a complete copy, so it may have to take over before the source ever answers."""
         self._must_copy = False
         self._has_binary_json = False
-        self._source_loss = ""
-        """Stays set while the target has its copy, so that new writes to the source cannot hide the loss."""
-        self._intact_masters: set[str] = set()
-        self._is_restored: dict[str, bool] = {}
+        self._loss_guard = ownership.LossGuard(self._check_stop)
         self._was_released: bool | None = None
         """Whether the target was open to applications when this process first connected."""
         self._foreign_keys = ""
@@ -208,7 +205,7 @@ class Follower:
             return self._end(control_key)
         if self._has_begun:
             self._evictions.check(target)
-        if target.has_all_keys() and self._wait_for_source(target, control_key):
+        if target.was_complete() and self._wait_for_source(target, control_key):
             return self._end(control_key)
         check_target_slots(target)
         layout = self.settings.sources.layout()
@@ -245,7 +242,7 @@ class Follower:
                 self.board.write(control_key)
 
     def _wait_for_source(self, target: FollowTarget, control_key: ControlKey) -> bool:
-        """Serve a target that has a complete copy. Return whether the target took over from a lost source."""
+        """Serve a target that had a complete copy. Return whether the target took over from a lost source."""
         for shard in filter(was_free_to_drop_keys, target.shards):
             self.log_line(
                 f"keys may have expired on {shard.address} outside import-mode: copying all keys again"
@@ -293,7 +290,7 @@ class Follower:
         """Resume at the saved positions. Return None if one is missing or no longer in the backlog."""
         if self._must_copy or self._must_empty() or not target.has_copy():
             return None
-        if self._source_loss and ownership.has_restarted(source_shards, target):
+        if target.source_losses() and ownership.has_restarted(source_shards, target):
             return None  # Each refused PSYNC would make a source shard write a snapshot.
         streams = []
         for source_shard in source_shards:
@@ -306,7 +303,9 @@ class Follower:
             if link is None:
                 return None
             streams.append(Stream(source_shard, link, position))
-        self._has_begun, self._foreign_keys, self._source_loss = True, "", ""
+        self._has_begun, self._foreign_keys = True, ""
+        for shard in target.shards:
+            shard.forget_source_losses()
         self.log_line("resuming from the replication offset stored on the target")
         return streams
 
@@ -387,18 +386,10 @@ class Follower:
 
     def _protect_copy(self, target: FollowTarget, source_shards: list[SourceShard]) -> None:
         """Raise TransferError rather than replace the possibly only copy of the data."""
-        if not self._source_loss:
-            self._intact_masters.clear()
-            self._is_restored.clear()
-        elif ownership.may_have_data(source_shards, target, self._is_restored, self._check_stop):
-            self._source_loss = ""
-        if self._must_empty() or not target.has_all_keys():
-            self._source_loss = ""
+        if self._must_empty() or not target.was_complete():
             return
-        # This check also runs during a refusal, in which another shard can lose its data.
-        found = ownership.source_data_loss(source_shards, target, self._intact_masters, self._check_stop)
-        if loss := self._source_loss or found:
-            self._source_loss, self._has_begun = loss, True
+        if loss := self._loss_guard.loss(source_shards, target):
+            self._has_begun = True
             raise TransferError(Reason.SOURCE_UNAVAILABLE, loss)
         if self._foreign_keys:
             raise TransferError(Reason.TARGET_NOT_EMPTY, self._foreign_keys)

@@ -40,6 +40,8 @@ class _ShardState(NamedTuple):
     is_loading: bool
     continued_replids: set[str]
     """Like `replids`, but without the ID of a loaded snapshot that may be older than the target's copy."""
+    has_started_empty: bool
+    """Whether all keys are known to come from clients. INFO does not count the keys of a loaded AOF."""
 
 
 class _Sample(NamedTuple):
@@ -129,26 +131,44 @@ def has_restarted(source_shards: list[SourceShard], target: FollowTarget) -> boo
     return any(_is_unknown(_state_of(one, target), target) for one in source_shards)
 
 
-def may_have_data(
-    source_shards: list[SourceShard],
-    target: FollowTarget,
-    is_restored: dict[str, bool],
-    on_batch: Callable[[], None],
-) -> bool:
-    """Return whether each master is the copied one, its promoted replica, or restored from its data.
+class LossGuard:
+    """Decides whether a source that has restarted may overwrite the target.
 
-    A backup can be old, so `source_data_loss` must still count the keys. An AOF and many snapshots have no
-    replication ID, so only the values tell such a backup from keys that applications have written again.
-    `is_restored` keeps that result by run ID, because new writes change the values.
+    The target stores each loss until the next full sync. Neither new writes to the source nor a restart of
+    the source or the tool can therefore hide the loss.
     """
-    states = [_state_of(one, target) for one in source_shards]
-    followed = target.followed_replids()
-    unknown = [state for state in states if _is_unknown(state, target) and not state.replids & followed]
-    for state in unknown:
-        if state.run_id not in is_restored and not state.is_loading:
-            sample = _sample(state.shard, target, _count_equal, on_batch)
-            is_restored[state.run_id] = sample is not None and sample.has_survived
-    return all(is_restored.get(state.run_id) for state in unknown)
+
+    def __init__(self, on_batch: Callable[[], None]) -> None:
+        self._on_batch = on_batch
+        self._intact: set[str] = set()
+        self._is_restored: dict[str, bool] = {}
+        """By run ID. Only the first comparison counts, because new writes change the values."""
+
+    def loss(self, source_shards: list[SourceShard], target: FollowTarget) -> str:
+        """Describe why the source must not overwrite the target, or return "". Needs loaded progress keys."""
+        earlier = next(iter(target.source_losses().values()), "")
+        if not earlier:
+            self._intact.clear()
+        elif self._may_have_data(source_shards, target):
+            earlier = ""
+        # This check also runs during a refusal, in which another shard can lose its data.
+        found = _source_data_loss(source_shards, target, self._intact, self._on_batch)
+        return earlier or found
+
+    def _may_have_data(self, source_shards: list[SourceShard], target: FollowTarget) -> bool:
+        """Return whether each master is the copied one, its promoted replica, or restored from its data.
+
+        A backup can be old, so its keys must still be counted. An AOF and many snapshots have no replication
+        ID, so only the values tell such a backup from keys that applications have written again.
+        """
+        states = [_state_of(one, target) for one in source_shards]
+        followed = target.followed_replids()
+        unknown = [state for state in states if _is_unknown(state, target) and not state.replids & followed]
+        for state in unknown:
+            if state.run_id not in self._is_restored and not state.is_loading:
+                sample = _sample(state.shard, target, _count_equal, self._on_batch)
+                self._is_restored[state.run_id] = sample is not None and sample.has_survived
+        return all(self._is_restored.get(state.run_id) for state in unknown)
 
 
 def check_same_master(source: Reader, target: FollowTarget) -> None:
@@ -165,7 +185,7 @@ def check_same_master(source: Reader, target: FollowTarget) -> None:
         raise TransferError(Reason.SOURCE_UNAVAILABLE, text)
 
 
-def source_data_loss(
+def _source_data_loss(
     source_shards: list[SourceShard], target: FollowTarget, intact: set[str], on_batch: Callable[[], None]
 ) -> str:
     """Describe a source, or one of its shards, that has restarted without most of the copied keys.
@@ -178,7 +198,7 @@ def source_data_loss(
     unknown = [state for state in states if _is_unknown(state, target) and state.run_id not in intact]
     if any(state.is_loading for state in unknown):  # INFO counts only the keys that are loaded so far.
         raise TransferError(Reason.SOURCE_UNAVAILABLE, "a master of the source is still loading its data")
-    stored = {run_id: text for shard in target.shards for run_id, text in shard.source_losses.items()}
+    stored = target.source_losses()
     losses = {state.run_id: stored[state.run_id] for state in unknown if state.run_id in stored}
     if unchecked := [state for state in unknown if state.run_id not in stored]:
         # After one shard's loss, a low total says nothing about the other shards.
@@ -237,14 +257,16 @@ def _shard_losses(
             losses[state.run_id] = _loss_text(
                 subject, f"it had {state.keys} keys, and the target has {copied}"
             )
-        elif is_restarted and (evidence := _missing_sample(state.shard, target, on_batch)):
+        elif is_restarted and (evidence := _missing_sample(state, target, on_batch)):
             losses[state.run_id] = _loss_text(subject, evidence)
     return losses
 
 
-def _missing_sample(source_shard: SourceShard, target: FollowTarget, on_batch: Callable[[], None]) -> str:
+def _missing_sample(state: _ShardState, target: FollowTarget, on_batch: Callable[[], None]) -> str:
     """Describe a source master that has enough keys, but lacks most of the copied keys."""
-    sample = _sample(source_shard, target, _count_present, on_batch)
+    # After an empty start, applications write the same names again. Only a reloaded dump has the same values.
+    count = _count_equal if state.has_started_empty else _count_present
+    sample = _sample(state.shard, target, count, on_batch)
     # A user that may only replicate is protected by the counts alone.
     if sample is None or sample.keys < SAMPLE_KEYS_MIN or sample.has_survived:
         return ""
@@ -305,12 +327,19 @@ def _loss_text(subject: str, evidence: str) -> str:
 
 def _state_of(source_shard: SourceShard, target: FollowTarget) -> _ShardState:
     with closing(Reader(source_shard.find)) as source:
-        is_loading = source.info("persistence").get("loading") == "1"
+        files = source.info("persistence")
+        has_loaded_nothing = files.get("rdb_last_load_keys_loaded") == files.get("aof_enabled") == "0"
+        has_started_empty = has_loaded_nothing and _has_never_replicated(source)
         replids = _replids_of(source)
         run_id = source.info("server").get("run_id", "")
         keys = sum(keys for db, (keys, _) in source.databases().items() if target.includes_database(db))
         continued_replids = replids - {_rewound_replid(source, target)}
-    return _ShardState(source_shard, replids, keys, run_id, is_loading, continued_replids)
+    is_loading = files.get("loading") == "1"
+    return _ShardState(source_shard, replids, keys, run_id, is_loading, continued_replids, has_started_empty)
+
+
+def _has_never_replicated(source: Reader) -> bool:
+    return source.info("stats").get("total_net_repl_input_bytes") == "0"
 
 
 def _rewound_replid(source: Reader, target: FollowTarget) -> str:
@@ -319,7 +348,7 @@ def _rewound_replid(source: Reader, target: FollowTarget) -> str:
     A master that restarts from a snapshot reports the same IDs as a promoted replica, but has never received
     a replication stream.
     """
-    if source.info("stats").get("total_net_repl_input_bytes") != "0":
+    if not _has_never_replicated(source):
         return ""
     fields = source.info("replication")
     if fields.get("master_replid") in target.followed_replids():

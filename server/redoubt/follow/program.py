@@ -213,6 +213,8 @@ def cutover_text(target: str, outcome: Mapping[str, Any]) -> str:
         words.append(f"The target was last known to be current {outcome['copyAgeSeconds']} s ago")
     if "databases" in outcome:
         words.append(f"Only these databases were copied: {', '.join(map(str, outcome['databases']))}")
+    if slots := outcome.get("incompleteSlots"):
+        words.append(f"The target may lack keys of the slots {', '.join(slots)}")
     if outcome.get("mixedCopy"):
         words.append("A full sync was interrupted, so some keys are older than others")
     if outcome.get("earlyExpiry"):

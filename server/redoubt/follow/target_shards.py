@@ -105,6 +105,8 @@ class TargetShard(targets.Master):
         """The replication IDs of the copy that an unfinished full sync is overwriting."""
         self.has_new_mark = False
         """Whether `add_new_mark` has vouched for the current slots."""
+        self.was_complete = False
+        """Whether the progress key has a mark of a complete copy, even for other slots."""
         self.stored_origin: Origin | None = None
         """The origin in the progress key."""
         self.origin: Origin | None = None
@@ -143,6 +145,7 @@ class TargetShard(targets.Master):
         bound, _, offsets = fields.get(KEYS_MAX_FIELD, b"").partition(b" ")
         self.keys_max = int(bound) if bound and offsets == self._offsets_text() else None
         self.has_new_mark = fields.get(NEW_SLOTS_FIELD) == self._slots_text()
+        self.was_complete = SLOTS_FIELD in fields or NEW_SLOTS_FIELD in fields
         return fields.get(SLOTS_FIELD) == self._slots_text()
 
     def followed_replids(self) -> set[str]:
@@ -176,6 +179,12 @@ class TargetShard(targets.Master):
     def record_source_loss(self, run_id: str, text: str) -> None:
         """Warn later processes against a source master that lost its data. Raises TransferError."""
         self._store(LOST_FIELD + run_id.encode(), text.encode())
+
+    def forget_source_losses(self) -> None:
+        """Remove those warnings with the next transaction, because the copied source has returned."""
+        for run_id in self.source_losses:
+            self.apply(0, [b"HDEL", self.progress_key, LOST_FIELD + run_id.encode()])
+        self.source_losses = {}
 
     def _store(self, field: bytes, value: bytes) -> None:
         self.apply(0, [b"HSET", self.progress_key, field, value])
@@ -411,6 +420,18 @@ class FollowTarget(targets.TransferTarget):
         """Like `has_copy`, but also true if the target was resharded afterwards. Raises ClusterError."""
         marks = [shard.read_progress() or shard.has_new_mark for shard in self.shards]
         return all(marks) or bool(self.marked_keys())
+
+    def was_complete(self) -> bool:
+        """Like `has_all_keys`, but also true if some shards have lost their data. Raises ClusterError."""
+        return self.has_all_keys() or any(shard.was_complete for shard in self.shards)
+
+    def incomplete_shards(self) -> list[TargetShard]:
+        """Return the shards that may lack keys of the last complete copy. Raises ClusterError."""
+        return [] if self.has_all_keys() else [one for one in self.shards if not one.read_progress()]
+
+    def source_losses(self) -> dict[str, str]:
+        """Return the descriptions of the source's data losses in the loaded progress keys, by run ID."""
+        return {run_id: text for shard in self.shards for run_id, text in shard.source_losses.items()}
 
     def marked_keys(self) -> list[bytes]:
         """Return the progress keys of a cluster's last complete copy, or nothing if one of them is missing.
