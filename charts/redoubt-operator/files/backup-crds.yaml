@@ -393,6 +393,9 @@ spec:
               verifiedKeys:
                 type: integer
                 description: Number of keys loaded during verification.
+              clusterUID:
+                type: string
+                description: UID of the RedoubtCluster that was backed up.
               dataLost:
                 type: boolean
                 description: Whether the cluster had an unacknowledged data loss during the backup. Retention

@@ -33,6 +33,8 @@ class Shop:
         self.planned: dict[str, tuple[int, set[str]]] = {}  # What the operator could know, by Pod UID.
         self.due = 0
         self.generation = 0
+        self.uid = "cache"
+        self.last_before_deletion: set[str] = set()
         spec = {"schedule": "0 3 * * *", "suspend": True, "keepLast": keep_last, "backup": BACKUP}
         api.put(f"{SHOP}/redoubtbackupschedules/nightly", {"kind": names.SCHEDULE_KIND, "spec": spec})
         running = {"name": names.CONTAINER, "state": {"running": {}}}
@@ -87,6 +89,14 @@ class Shop:
             self.generation, self.is_lost = self.generation + 1, False
             self._restore("cache")
 
+    async def reapply(self) -> None:
+        """Delete the cluster with its volumes, and create it empty."""
+        self.generation, self.is_lost = self.generation + 1, False
+        self.last_before_deletion |= {*[name for name, is_intact in self.store.items() if is_intact][-1:]}
+        self.restores.pop("cache", None)
+        self.uid = f"cache-{self.generation}"
+        self._publish()
+
     async def restore_beside(self) -> None:
         if self.store:
             self._restore("copy")
@@ -107,6 +117,7 @@ class Shop:
             intact = [name for name, is_intact in self.store.items() if is_intact]
             self.store = {name: one for name, one in self.store.items() if name not in expired}
             assert any(self.store.values()) or not intact, "the last backup from before a loss is gone"
+            assert self.last_before_deletion.isdisjoint(expired), "an empty cluster displaced its predecessor"
             assert needed.isdisjoint(expired), "a backup was deleted during its restore"
             return {"deleted": expired}
         assert "--replaces" not in words
@@ -135,24 +146,26 @@ class Shop:
         for name in {"cache", *self.restores}:
             lost = {"type": "DataLost", "status": str(self.is_lost and name == "cache")}
             spec: dict[str, Any] = {}
-            status = {"slots": 16384, "identity": {"uid": name}, "conditions": [lost]}
+            uid = self.uid if name == "cache" else name
+            status = {"slots": 16384, "identity": {"uid": uid}, "conditions": [lost]}
             if name in self.restores:
                 backup, phase = self.restores[name]
                 spec["bootstrap"] = {"backup": {"name": backup, "store": STORE}}
                 status["restore"] = {"phase": phase}
-            cluster = {"metadata": {"uid": name}, "spec": spec, "status": status}
+            cluster = {"metadata": {"uid": uid}, "spec": spec, "status": status}
             self.api.put(f"{SHOP}/redoubtclusters/{name}", cluster)
 
 
 STEPS = (
     *("back_up", "fire", "reconcile", "run_pods", "evict_pods", "lose", "acknowledge"),
-    *("recreate", "restore_beside", "fail_restores", "finish_restores"),
+    *("recreate", "reapply", "restore_beside", "fail_restores", "finish_restores"),
 )
 
 
 @settings(max_examples=effort(test=25, proof=1000))
 @given(st.integers(1, 2), st.lists(st.sampled_from(STEPS), min_size=4, max_size=14))
 @example(1, ["recreate", "fail_restores", "back_up"])
+@example(1, ["reapply", "back_up", "reapply", "back_up"])
 @example(1, ["restore_beside", "back_up"])
 @example(1, ["fire", "reconcile", "lose", "back_up", "back_up"])
 def test_retention_keeps_the_backups_that_a_recovery_needs(keep_last: int, steps: list[str]) -> None:
@@ -171,10 +184,11 @@ def test_retention_keeps_the_backups_that_a_recovery_needs(keep_last: int, steps
                 await getattr(shop, step)()
             for _ in range(keep_last + 1):
                 await shop.back_up()
-            marks = [one.get("dataLost") for name, one in shop.statuses().items() if name in shop.store]
+            kept = shop.store.keys() - shop.last_before_deletion
+            marks = [one.get("dataLost") for name, one in shop.statuses().items() if name in kept]
             assert marks == [None] + [True] * keep_last
             await shop.acknowledge()
             await shop.back_up()
-            assert len([name for name in shop.statuses() if name in shop.store]) == keep_last
+            assert len(shop.statuses().keys() & shop.store.keys() - shop.last_before_deletion) == keep_last
 
     run(play())

@@ -54,7 +54,7 @@ REPORT_FIELDS: Final = {
     "verifiedKeys": "verifiedKeys",
 }
 """Maps each key of the Pod's report to its status field."""
-KEPT_FIELDS: Final = (*REPORT_FIELDS.values(), "location", "deleted", "dataLost")
+KEPT_FIELDS: Final = (*REPORT_FIELDS.values(), "location", "deleted", "dataLost", "clusterUID")
 AFTER_LOSS: Final = "The cluster had an unacknowledged data loss, so the backup may lack data."
 
 
@@ -140,6 +140,7 @@ def next_step(
     create = None
     if pod_action is PodAction.CREATE:
         assert source.spec is not None
+        status["clusterUID"] = source.uid
         create = backup_pod(
             meta["name"],
             meta["uid"],

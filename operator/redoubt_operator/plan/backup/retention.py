@@ -26,8 +26,9 @@ def expired_backups(
 ) -> tuple[str, ...]:
     """Return the names of the backups beyond `keepLast` and `keepFor`, except the `needed` ones.
 
-    The newest backup of complete data never expires. If the schedule was edited, its backups of another
-    cluster or in another store never expire either.
+    The newest backup of complete data never expires. A cluster that is deleted and created again may be empty
+    without having lost anything, so that rule holds for each UID. If the schedule was edited, its backups of
+    another cluster or in another store never expire either.
     """
     done = sorted(
         (
@@ -38,12 +39,15 @@ def expired_backups(
         key=created_s,
         reverse=True,
     )
-    intact = next((one for one in done if not one["status"].get("dataLost")), None)
+    intact = [one for one in done if not one["status"].get("dataLost")]
+    # The newest backup of a UID comes last, and wins. Older releases recorded no UID.
+    by_cluster = {uid: one for one in reversed(intact) if (uid := one["status"].get("clusterUID"))}
+    protected = [*intact[:1], *by_cluster.values()]
     keep_s = duration.seconds_of(spec.keep_for) if spec.keep_for is not None else 0
     old = [
         str(one["metadata"]["name"])
         for one in done[spec.keep_last :]
-        if now_s - created_s(one) > (keep_s or 0) and one is not intact
+        if now_s - created_s(one) > (keep_s or 0) and one not in protected
     ]
     return tuple(sorted(name for name in old if name not in needed))
 

@@ -168,6 +168,10 @@ def _backup_status() -> Schema:
             "storedBytes": number("Size in the store in bytes."),
             "encrypted": {"type": "boolean", "description": "Whether the backup is encrypted."},
             "verifiedKeys": number("Number of keys loaded during verification."),
+            "clusterUID": {
+                "type": "string",
+                "description": "UID of the RedoubtCluster that was backed up.",
+            },
             "dataLost": {
                 "type": "boolean",
                 "description": (
