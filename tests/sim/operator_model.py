@@ -20,7 +20,7 @@ from typing import Any, Final
 
 from redoubt.resp.decoder import NeedMore, ReplyDecoder
 from redoubt.resp.replies import ErrorReply, Push, Reply, encode_command
-from redoubt_operator.act.server_steps import command_of, tolerated_errors
+from redoubt_operator.act.server_steps import close_slot, command_of, tolerated_errors
 from redoubt_operator.model import actions as do
 from redoubt_operator.model.actions import Action
 from redoubt_operator.model.names import restore_pod_name
@@ -30,9 +30,11 @@ from redoubt_operator.observe import members, projection
 from redoubt_operator.plan.planner import plan
 from redoubt_operator.resource import directives
 from redoubt_operator.resource.spec import ClusterSpec
+from redoubt_operator.servers.connections import CommandRefused
 from testbed.simulator.hosts import CLIENTS, End, Stream
 from testbed.simulator.world import World
 from tests.sim.kubernetes import Kubernetes
+from tests.sim.server_steps import Pool
 
 META: Final = ClusterMeta("default", "demo", "uid-demo", 1)
 LOOK_DEADLINE_MS: Final = 1_000
@@ -296,21 +298,17 @@ class OperatorModel:
             if target is None:
                 self.kubernetes.act(action)
                 continue
-            connection = self._connections.get(target.uid)
-            if connection is None:
+            if target.uid not in self._connections:
                 return
-            is_handover = isinstance(action, do.Handover)
-            words, done = words_of(action)
             self.ordered(action)
-            question = connection.ask(words)
-            end_ms = self.world.now_ms + (HANDOVER_DEADLINE_MS if is_handover else ORDER_DEADLINE_MS)
-            while not question.has_reply and self.world.now_ms < end_ms:
-                yield POLL_MS
-                self._watch_links()
-                if self._connections.get(target.uid) is not connection:
-                    break
+            if isinstance(action, do.CloseSlot):
+                if not (yield from self._close_slot(action)):
+                    return
+                continue
+            words, done = words_of(action)
+            deadline_ms = HANDOVER_DEADLINE_MS if isinstance(action, do.Handover) else ORDER_DEADLINE_MS
+            question = yield from self._order(target.uid, words, deadline_ms)
             if not question.has_reply:
-                self._drop(target.uid)
                 return
             if isinstance(question.reply, ErrorReply):
                 text = question.reply.text
@@ -318,6 +316,37 @@ class OperatorModel:
                     self.refusals.append((action, text))
                     return
             self.done.append(action)
+
+    def _order(self, uid: str, words: list[str], deadline_ms: int) -> Process:
+        """Send a command, and return its Question. Drop the connection if no reply arrives."""
+        connection = self._connections.get(uid)
+        if connection is None:
+            return Question()
+        question = connection.ask(words)
+        end_ms = self.world.now_ms + deadline_ms
+        while not question.has_reply and self.world.now_ms < end_ms:
+            yield POLL_MS
+            self._watch_links()
+            if self._connections.get(uid) is not connection:
+                break
+        if not question.has_reply:
+            self._drop(uid)
+        return question
+
+    def _close_slot(self, action: do.CloseSlot) -> Process:
+        """Run the operator's own step, and return whether it succeeded."""
+        step, reply = close_slot(Pool(), action), None
+        try:
+            while True:
+                call = step.send(reply)
+                question = yield from self._order(call.uid, call.words, ORDER_DEADLINE_MS)
+                reply = question.reply if question.has_reply else ErrorReply(b"no reply")
+        except CommandRefused as refusal:
+            self.refusals.append((action, refusal.text.encode()))
+            return False
+        except StopIteration:
+            self.done.append(action)
+            return True
 
 
 def words_of(action: Action) -> tuple[list[str], tuple[str, ...]]:

@@ -99,7 +99,8 @@ async def close_slot(pool: ConnectionPool, action: CloseSlot) -> None:
         owner = pool.existing(action.owner.uid)
         await owner.call("CLUSTER", "SETSLOT", action.slot, "STABLE", deadline_s=COMMAND_DEADLINE_S)
         await _send_keys_back(connection, action.slot, action.owner.ip, owner)
-    await connection.call("CLUSTER", "SETSLOT", action.slot, "STABLE", deadline_s=COMMAND_DEADLINE_S)
+    state = ["NODE", action.new_owner_id] if action.new_owner_id else ["STABLE"]
+    await connection.call("CLUSTER", "SETSLOT", action.slot, *state, deadline_s=COMMAND_DEADLINE_S)
 
 
 async def hand_over(pool: ConnectionPool, action: Handover) -> None:

@@ -386,6 +386,7 @@ class CloseSlot:
     owner: ActionTarget | None  # None if no key can have left the owner.
     because: str
     shard: int | None = None
+    new_owner_id: str = ""  # The target's ID, if the target gets the slot with CLUSTER SETSLOT NODE instead.
 
 
 @dataclass(frozen=True, slots=True)

@@ -3,7 +3,8 @@
 An interrupted key-by-key resharding leaves a slot's keys split between two masters. The slot then redirects
 clients forever and blocks slot migrations. Manual resharding also opens slots briefly, so the operator closes
 a slot only after a minute. Migrated keys return to the slot's owner, and both sides then clear the state. No
-key is dropped, and no slot changes its owner.
+key is dropped. If the source has already given up the slot, which it can do only without keys, the importing
+side takes the slot.
 
 `status.openSlots` records since when each slot has been open.
 """
@@ -59,6 +60,18 @@ def open_slots(server: Server) -> tuple[tuple[int, bool], ...]:
     return tuple(found)
 
 
+def _has_been_given(view: ClusterView, importer: Server, slot: int) -> bool:
+    """Return whether the master that a slot is imported from has assigned the slot to the importer."""
+    mine = importer.knows(importer.node_id)
+    return any(
+        one.first <= slot <= one.last
+        for shard in view.shards
+        if (source := shard.master) and mine and f"[{slot}-<-{source.node_id}]" in mine.open_slots
+        if (known := source.knows(importer.node_id))
+        for one in known.slots
+    )
+
+
 def _close(view: ClusterView, server: Server, slots: list[tuple[int, bool]], draft: Draft) -> None:
     if not slots or draft.is_busy(server.shard):
         return
@@ -71,14 +84,16 @@ def _close(view: ClusterView, server: Server, slots: list[tuple[int, bool]], dra
             ),
             None,
         )
-        if owner is None:
+        is_given = is_import and _has_been_given(view, server, slot)
+        if owner is None and not is_given:
             continue
         because = (
             f"Closed slot {slot}, which was left migrating or importing on Pod {server.pod.name} for at "
             f"least {int(OPEN_TIMEOUT_S)} s."
         )
-        return_to = target(owner) if is_import and owner is not server else None
-        draft.do(CloseSlot(target(server), slot, return_to, because, server.shard), WAITING_S)
+        return_to = target(owner) if owner and is_import and owner is not server and not is_given else None
+        new_owner_id = server.node_id if is_given else ""
+        draft.do(CloseSlot(target(server), slot, return_to, because, server.shard, new_owner_id), WAITING_S)
     draft.block(
         Blocker(
             BlockerReason.SLOTS_OPEN,

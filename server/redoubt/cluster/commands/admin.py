@@ -344,6 +344,13 @@ def _bind(ctx: Session, cluster: Cluster, slot: int, node: ClusterNode) -> None:
             b"ERR Can't assign hashslot %d to a different node while I still hold keys for this hash slot."
             % slot
         )
+    is_taken = node is myself and not was_mine and topology.owners[slot] is not None
+    if is_taken and slot not in topology.importing and ctx.state.config.await_role:
+        # The operator may have closed the slot and returned its keys, which their owner would now delete.
+        raise CommandError(
+            b"ERR Hash slot %d is not being imported, so its keys would be lost. Migrate the slot again"
+            % slot
+        )
     if not keys:
         topology.migrating.pop(slot, None)
     topology.set_owner(slot, node)
