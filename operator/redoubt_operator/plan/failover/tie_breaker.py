@@ -45,7 +45,7 @@ def reconcile_tie_breaker(spec: ClusterSpec, view: ClusterView, draft: Draft) ->
 
 def tie_breaker_note(spec: ClusterSpec, view: ClusterView) -> str:
     """Return a limitation of the tie-breaker that users would not expect in this layout, or ""."""
-    if spec.failover.tie_breaker and spec.replicas_per_shard and not _is_wanted(spec):
+    if spec.failover.tie_breaker and spec.replicas_per_shard and not _is_wanted(spec, view):
         return f"The tie-breaker is off, because the cluster has more than {MEMBERS_MAX} members."
     entries = view.tie_breaker.entries
     domains = sorted({one.domain for one in entries})
@@ -60,9 +60,11 @@ def tie_breaker_note(spec: ClusterSpec, view: ClusterView) -> str:
     )
 
 
-def _is_wanted(spec: ClusterSpec) -> bool:
+def _is_wanted(spec: ClusterSpec, view: ClusterView) -> bool:
+    # Replicas that the spec no longer has are removed only after a failover that may need them.
+    still_has_replicas = bool(view.tie_breaker.entries) and any(len(one.servers) > 1 for one in view.shards)
     is_small = spec.shards * spec.members_per_shard <= MEMBERS_MAX
-    return spec.failover.tie_breaker and spec.replicas_per_shard > 0 and is_small
+    return spec.failover.tie_breaker and (spec.replicas_per_shard > 0 or still_has_replicas) and is_small
 
 
 def _restarted(view: ClusterView, newest: int) -> Record | None:
@@ -95,7 +97,7 @@ def _send(view: ClusterView, record: Record, draft: Draft) -> None:
 
 def _next_record(spec: ClusterSpec, view: ClusterView, stored: Record, draft: Draft) -> Record:
     servers = {one.node_id: one for one in view.servers}
-    is_on = _is_wanted(spec) and all(
+    is_on = _is_wanted(spec, view) and all(
         one.status is None or one.status.witnesses_version >= 0 for one in view.servers
     )
     stopped = {one.node_id for one in stored.active if not _is_running(one, servers.get(one.node_id))}
