@@ -384,3 +384,13 @@ def test_a_restore_uses_a_service_only_to_find_the_masters() -> None:
 def test_a_restore_outlasts_the_full_sync_of_a_large_shard_on_a_slow_node() -> None:
     size_bytes = 64 << 30
     assert full_sync_s_max({"used_memory": str(size_bytes)}) > 3 * size_bytes / 50e6
+
+
+@pytest.mark.parametrize(("points", "saves"), [("3600 1", 1), ("", 0)])
+def test_a_restored_target_does_not_wait_for_its_next_save_point(points: str, saves: int) -> None:
+    with server_process(*AT_ONCE, "--save", points) as target:
+        restore_into(target, MemoryPoint(strings(b"key")))
+        until(lambda: b"rdb_bgsave_in_progress:0" in ask(target, "INFO", "persistence"))
+        target.kill()
+        target.start()
+        assert ask(target, "KEYS", "*") == [b"key"] * saves

@@ -306,3 +306,4 @@ def open_target(target: FollowTarget) -> None:
         target.release_members()
     except ClusterError as error:
         raise unavailable(error) from None
+    target.save_soon()

@@ -119,7 +119,9 @@ class _Restore:
     def run(self) -> Restored:
         with overcommitted(self._target) as masters:
             self._verifier.overcommitted = masters
-            return self._write()
+            result = self._write()
+        self._target.save_soon()
+        return result
 
     def _write(self) -> Restored:
         if self._earlier:
