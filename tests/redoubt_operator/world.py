@@ -475,6 +475,13 @@ class World:
                     assert back is not None
                     back.table[slot] = back.table.get(slot, 0) + server.table.pop(slot, 0)
                 server.open_slots.pop(slot, None)
+            case do.FinishSlot(slot=slot, source=source):
+                giver = next(one.server for one in self.hosts.values() if one.pod.uid == source.uid)
+                assert giver is not None
+                moved = server.table.pop(slot, 0)
+                self.plane.switch(giver, server, 1 << slot)
+                server.table[slot] = server.table.get(slot, 0) + moved
+                del giver.open_slots[slot], server.open_slots[slot]
             case do.CancelMoves():
                 self.plane.cancel_exports(server)
             case do.SetConfig(directives=pairs):

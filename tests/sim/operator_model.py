@@ -20,7 +20,7 @@ from typing import Any, Final
 
 from redoubt.resp.decoder import NeedMore, ReplyDecoder
 from redoubt.resp.replies import ErrorReply, Push, Reply, encode_command
-from redoubt_operator.act.server_steps import close_slot, command_of, tolerated_errors
+from redoubt_operator.act.server_steps import close_slot, command_of, finish_slot, tolerated_errors
 from redoubt_operator.model import actions as do
 from redoubt_operator.model.actions import Action
 from redoubt_operator.model.names import restore_pod_name
@@ -301,7 +301,7 @@ class OperatorModel:
             if target.uid not in self._connections:
                 return
             self.ordered(action)
-            if isinstance(action, do.CloseSlot):
+            if isinstance(action, do.CloseSlot | do.FinishSlot):
                 if not (yield from self._close_slot(action)):
                     return
                 continue
@@ -333,9 +333,10 @@ class OperatorModel:
             self._drop(uid)
         return question
 
-    def _close_slot(self, action: do.CloseSlot) -> Process:
+    def _close_slot(self, action: do.CloseSlot | do.FinishSlot) -> Process:
         """Run the operator's own step, and return whether it succeeded."""
-        step, reply = close_slot(Pool(), action), None
+        run = close_slot if isinstance(action, do.CloseSlot) else finish_slot
+        step, reply = run(Pool(), action), None
         try:
             while True:
                 call = step.send(reply)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from redoubt.data.key_slot import key_slot
+from redoubt.data.keyspace.slot_tables import count_in_databases
 from redoubt.resp.replies import OK
 from redoubt_operator.plan.scaling.open_slots import OPEN_TIMEOUT_S
 from tests.sim.managed import Managed
@@ -37,8 +38,16 @@ def test_no_key_is_lost_and_the_slot_is_served(giver, taker, ending, pause_after
         "on source": (source, *setslot, "NODE", stage.node_id(target)),
     }
 
+    def check_reachable(world) -> None:
+        """Between any two events, the source has each key of its slot, or redirects to the target."""
+        node = stage.cluster(source)
+        if node.topology.owners[slot] is node.topology.myself and slot not in node.topology.migrating:
+            assert count_in_databases(node.state.keyspaces, slot) == len(keys)
+
+    stage.world.watchers.append(check_reachable)
+
     def check() -> None:
-        stage.world.run(int(OPEN_TIMEOUT_S + 20) * 1000)
+        stage.world.run(int(OPEN_TIMEOUT_S + 15) * 1000)
         assert "openSlots" not in stage.kubernetes.status
         for key in keys:
             assert [stage.client.ask(one, "GET", key) for one in (source, target)].count(b"value") == 1

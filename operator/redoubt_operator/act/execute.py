@@ -40,6 +40,7 @@ from redoubt_operator.act.password_steps import (
 from redoubt_operator.act.server_steps import (
     COMMAND_DEADLINE_S,
     close_slot,
+    finish_slot,
     force_failover,
     hand_over,
     run_command,
@@ -63,6 +64,7 @@ from redoubt_operator.model.actions import (
     DeleteService,
     DeleteUser,
     DiscardFile,
+    FinishSlot,
     ForceFailover,
     Handover,
     JoinSite,
@@ -159,6 +161,7 @@ _EVENTS: Final[Mapping[type[Any], tuple[Literal["Normal", "Warning"], str]]] = {
     MigrateSlots: ("Normal", "SlotsMove"),
     CancelMoves: ("Normal", "MovesCancelled"),
     CloseSlot: ("Warning", "SlotClosed"),
+    FinishSlot: ("Warning", "SlotClosed"),
     SetConfig: ("Normal", "ConfigChanged"),
     LeaveSite: ("Normal", "SiteLeft"),
     StoreCertificate: ("Normal", "CertificateChanged"),
@@ -320,6 +323,9 @@ class Executor:
                 return True
             case CloseSlot():
                 await close_slot(self._pool, action)
+                return True
+            case FinishSlot():
+                await finish_slot(self._pool, action)
                 return True
             case Handover():
                 await hand_over(self._pool, action)

@@ -18,6 +18,7 @@ from redoubt_operator.model.actions import (
     CancelMoves,
     CloseSlot,
     DiscardFile,
+    FinishSlot,
     ForceFailover,
     Forget,
     Handover,
@@ -95,12 +96,22 @@ async def close_slot(pool: ConnectionPool, action: CloseSlot) -> None:
     """Return the keys of an open slot to the slot's owner, and mark the slot stable."""
     connection = pool.existing(action.target.uid)
     if action.owner is not None:
-        # Close the slot on the owner first. While migrating, the owner redirects requests for missing keys.
+        # The owner is not migrating to this target, but may be migrating to another node.
         owner = pool.existing(action.owner.uid)
         await owner.call("CLUSTER", "SETSLOT", action.slot, "STABLE", deadline_s=COMMAND_DEADLINE_S)
-        await _send_keys_back(connection, action.slot, action.owner.ip, owner)
-    state = ["NODE", action.new_owner_id] if action.new_owner_id else ["STABLE"]
-    await connection.call("CLUSTER", "SETSLOT", action.slot, *state, deadline_s=COMMAND_DEADLINE_S)
+        await _send_keys(connection, action.slot, action.owner.ip, owner)
+    await connection.call("CLUSTER", "SETSLOT", action.slot, "STABLE", deadline_s=COMMAND_DEADLINE_S)
+
+
+async def finish_slot(pool: ConnectionPool, action: FinishSlot) -> None:
+    """Complete a key-by-key migration, as `redis-cli --cluster fix` does."""
+    importer, source = pool.existing(action.target.uid), pool.existing(action.source.uid)
+    # The source serves every key that it has, so its value wins.
+    await _send_keys(source, action.slot, action.target.ip, importer, "REPLACE")
+    for one in (importer, source):
+        await one.call(
+            "CLUSTER", "SETSLOT", action.slot, "NODE", action.node_id, deadline_s=COMMAND_DEADLINE_S
+        )
 
 
 async def hand_over(pool: ConnectionPool, action: Handover) -> None:
@@ -117,8 +128,13 @@ async def hand_over(pool: ConnectionPool, action: Handover) -> None:
         connection.close()
 
 
-async def _send_keys_back(connection: ServerConnection, slot: int, ip: str, owner: ServerConnection) -> None:
-    """Migrate the keys of a slot to its owner, in all databases. Raises CommandRefused if keys remain."""
+async def _send_keys(
+    connection: ServerConnection, slot: int, ip: str, peer: ServerConnection, *options: str
+) -> None:
+    """Migrate the keys of a slot to a peer, in all databases. Raises CommandRefused if keys remain.
+
+    Without the option REPLACE, a key that both servers have keeps the peer's value, and causes an error.
+    """
     try:
         for database in range(DATABASES_MAX):
             try:
@@ -127,27 +143,26 @@ async def _send_keys_back(connection: ServerConnection, slot: int, ip: str, owne
                 if error.text.startswith(NO_SUCH_DATABASE):
                     return
                 raise
-            await _send_database_back(connection, database, slot, ip, owner)
+            await _send_database(connection, database, slot, ip, peer, *options)
     finally:
         await connection.call("SELECT", 0)
 
 
-async def _send_database_back(
-    connection: ServerConnection, database: int, slot: int, ip: str, owner: ServerConnection
+async def _send_database(
+    connection: ServerConnection, database: int, slot: int, ip: str, peer: ServerConnection, *options: str
 ) -> None:
     for _ in range(KEY_BATCHES_MAX):
         keys = await connection.call("CLUSTER", "GETKEYSINSLOT", slot, KEYS_AT_ONCE)
         names = [key for key in keys if isinstance(key, bytes)] if isinstance(keys, list) else []
         if not names:
             return
-        # The server sends this password only after the owner's member proof (commands/keys/migrate.py).
-        # No REPLACE: if both servers have a key, the owner's value wins and the error is reported.
-        login = ["AUTH2", owner.user or "default", owner.password]  # A nopass user rejects plain AUTH.
-        where: list[str | int] = [ip, PORT_CLIENT, "", database, MIGRATE_TIMEOUT_MS, *login, "KEYS"]
+        # The server sends this password only after the peer's member proof (commands/keys/migrate.py).
+        login = ["AUTH2", peer.user or "default", peer.password]  # A nopass user rejects plain AUTH.
+        where: list[str | int] = [ip, PORT_CLIENT, "", database, MIGRATE_TIMEOUT_MS, *options, *login, "KEYS"]
         await connection.call(
-            "MIGRATE", *where, *names, deadline_s=COMMAND_DEADLINE_S, secrets=[owner.password]
+            "MIGRATE", *where, *names, deadline_s=COMMAND_DEADLINE_S, secrets=[peer.password]
         )
-    raise CommandRefused(f"some keys of slot {slot} have not been migrated back to the slot's owner yet")
+    raise CommandRefused(f"some keys of slot {slot} have not been migrated yet")
 
 
 def command_of(action: ServerAction) -> list[str | int]:

@@ -386,7 +386,18 @@ class CloseSlot:
     owner: ActionTarget | None  # None if no key can have left the owner.
     because: str
     shard: int | None = None
-    new_owner_id: str = ""  # The target's ID, if the target gets the slot with CLUSTER SETSLOT NODE instead.
+
+
+@dataclass(frozen=True, slots=True)
+class FinishSlot:
+    """MIGRATE the remaining keys of an open slot to the importing target, then CLUSTER SETSLOT NODE."""
+
+    target: ActionTarget
+    node_id: str  # of the target
+    slot: int
+    source: ActionTarget
+    because: str
+    shard: int | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -557,6 +568,7 @@ Action: TypeAlias = (
     | ServerAction
     | Handover
     | CloseSlot
+    | FinishSlot
     | JoinSite
     | TrustMembers
     | SetPasswords

@@ -2,18 +2,21 @@
 
 An interrupted key-by-key resharding leaves a slot's keys split between two masters. The slot then redirects
 clients forever and blocks slot migrations. Manual resharding also opens slots briefly, so the operator closes
-a slot only after a minute. Migrated keys return to the slot's owner, and both sides then clear the state. No
-key is dropped. If the source has already given up the slot, which it can do only without keys, the importing
-side takes the slot.
+a slot only after a minute.
+
+A migration that both sides know of is finished, because only that direction is safe under writes: while keys
+return, their owner would take them for missing. If only the importing side knows of the migration, clients
+cannot reach its keys, which return to the slot's owner. No key is dropped.
 
 `status.openSlots` records since when each slot has been open.
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
-from redoubt_operator.model.actions import CloseSlot
+from redoubt_operator.model.actions import CloseSlot, FinishSlot
 from redoubt_operator.model.blockers import BlockerReason
+from redoubt_operator.model.slots import SlotRange
 from redoubt_operator.model.timestamps import rfc3339, seconds
 from redoubt_operator.plan.core.draft import WAITING_S, Blocker, Draft, target
 from redoubt_operator.plan.core.messages import counted
@@ -60,40 +63,38 @@ def open_slots(server: Server) -> tuple[tuple[int, bool], ...]:
     return tuple(found)
 
 
-def _has_been_given(view: ClusterView, importer: Server, slot: int) -> bool:
-    """Return whether the master that a slot is imported from has assigned the slot to the importer."""
-    mine = importer.knows(importer.node_id)
-    return any(
-        one.first <= slot <= one.last
-        for shard in view.shards
-        if (source := shard.master) and mine and f"[{slot}-<-{source.node_id}]" in mine.open_slots
-        if (known := source.knows(importer.node_id))
-        for one in known.slots
-    )
+def _source_of(view: ClusterView, importer: Server, slot: int) -> Server | None:
+    """Return the master that is migrating a slot to the importer, or that has assigned the slot to it."""
+    for source in (shard.master for shard in view.shards if shard.master is not None):
+        own, known = source.knows(source.node_id), source.knows(importer.node_id)
+        mine = importer.knows(importer.node_id)
+        if own and known and mine and f"[{slot}-<-{source.node_id}]" in mine.open_slots:
+            is_migrating = f"[{slot}->-{importer.node_id}]" in own.open_slots
+            return source if is_migrating or _includes(known.slots, slot) else None
+    return None
+
+
+def _includes(slots: Iterable[SlotRange], slot: int) -> bool:
+    return any(one.first <= slot <= one.last for one in slots)
 
 
 def _close(view: ClusterView, server: Server, slots: list[tuple[int, bool]], draft: Draft) -> None:
     if not slots or draft.is_busy(server.shard):
         return
     for slot, is_import in slots:
-        owner = next(
-            (
-                shard.master
-                for shard in view.shards
-                if shard.master is not None and any(one.first <= slot <= one.last for one in shard.slots)
-            ),
-            None,
-        )
-        is_given = is_import and _has_been_given(view, server, slot)
-        if owner is None and not is_given:
-            continue
         because = (
             f"Closed slot {slot}, which was left migrating or importing on Pod {server.pod.name} for at "
             f"least {int(OPEN_TIMEOUT_S)} s."
         )
-        return_to = target(owner) if owner and is_import and owner is not server and not is_given else None
-        new_owner_id = server.node_id if is_given else ""
-        draft.do(CloseSlot(target(server), slot, return_to, because, server.shard, new_owner_id), WAITING_S)
+        owner = next((one.master for one in view.shards if one.master and _includes(one.slots, slot)), None)
+        if is_import and (source := _source_of(view, server, slot)):
+            draft.do(
+                FinishSlot(target(server), server.node_id, slot, target(source), because, server.shard),
+                WAITING_S,
+            )
+        elif owner is not None:
+            return_to = target(owner) if is_import and owner is not server else None
+            draft.do(CloseSlot(target(server), slot, return_to, because, server.shard), WAITING_S)
     draft.block(
         Blocker(
             BlockerReason.SLOTS_OPEN,

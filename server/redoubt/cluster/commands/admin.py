@@ -346,7 +346,7 @@ def _bind(ctx: Session, cluster: Cluster, slot: int, node: ClusterNode) -> None:
         )
     is_taken = node is myself and not was_mine and topology.owners[slot] is not None
     if is_taken and slot not in topology.importing and ctx.state.config.await_role:
-        # The operator may have closed the slot and returned its keys, which their owner would now delete.
+        # The operator may have closed the slot. Its owner would then delete the keys that have not moved.
         raise CommandError(
             b"ERR Hash slot %d is not being imported, so its keys would be lost. Migrate the slot again"
             % slot

@@ -10,6 +10,7 @@ from redoubt_operator.model.actions import (
     CancelMoves,
     CloseSlot,
     CreatePod,
+    FinishSlot,
     Meet,
     MigrateSlots,
     SetConfigEpoch,
@@ -309,16 +310,30 @@ def test_lesson_07_a_slot_left_open_is_closed_with_its_keys():
     ]
     world.now_s += 61
     wanted = world.reconcile()
-    assert [one.target.pod for one in kinds(wanted, CloseSlot)] == ["demo-1-0"], (
-        "who may hold keys comes first"
+    [finished] = kinds(wanted, FinishSlot)
+    assert (finished.source.pod, finished.target.pod, kinds(wanted, CloseSlot)) == (
+        "demo-0-0",
+        "demo-1-0",
+        [],
     )
-    [closed] = kinds(wanted, CloseSlot)
-    assert closed.owner is not None and closed.owner.pod == "demo-0-0"
     assert "SlotsOpen" in blockers(world)
     world.converge()
     assert "openSlots" not in world.status
+    assert (world.master(1).server.table[7], keys_of(world)) == (1, before)
+
+
+def test_keys_that_no_client_can_reach_return_to_the_owner_of_their_slot():
+    world = running()
+    leave_open(world)
+    world.master(0).server.open_slots.clear()  # as after a failover of the source
+    before = keys_of(world)
+    world.reconcile()
+    world.now_s += 61
+    [closed] = kinds(world.reconcile(), CloseSlot)
+    assert closed.owner is not None and (closed.target.pod, closed.owner.pod) == ("demo-1-0", "demo-0-0")
+    world.converge()
+    assert "openSlots" not in world.status
     assert (world.master(0).server.table[7], keys_of(world)) == (1, before)
-    assert [one.target.pod for one in world.log if isinstance(one, CloseSlot)] == ["demo-1-0", "demo-0-0"]
 
 
 def test_a_manual_resharding_is_not_interrupted():
@@ -328,7 +343,7 @@ def test_a_manual_resharding_is_not_interrupted():
         world.reconcile()
         world.now_s += 30
         wanted = world.reconcile()
-        assert kinds(wanted, CloseSlot) == []
+        assert kinds(wanted, CloseSlot) == kinds(wanted, FinishSlot) == []
         for host in (world.master(0), world.master(1)):
             host.server.open_slots.clear()
         world.reconcile()
