@@ -148,7 +148,9 @@ class WriteGate:
             self._has_role = True
             if self.needs_quorum():
                 self.close(now_ms)
-        if self.deadline_ms == FOREVER_MS and self.is_needed():
+        # A witness that returns ends the exemption from the lease, and the waiting clients retry at once.
+        is_outdated = self.deadline_ms == FOREVER_MS or self.deadline_ms > self.lease.end_ms()
+        if is_outdated and self.is_needed():
             self._advance(now_ms)
 
     def _advance(self, now_ms: int) -> None:
