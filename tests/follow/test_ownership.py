@@ -142,7 +142,8 @@ def test_a_second_shard_that_restarts_during_a_refusal_is_checked_too(is_saved: 
         until(lambda: is_formed(server, 3))
 
     with cluster(3, start=redis_process) as source, server_process(*AT_ONCE) as target:
-        old, new = ({b"k%d" % number: value for number in range(90)} for value in (b"old", b"new"))
+        old = {b"k%d" % number: b"old" for number in range(90)}
+        new = {b"k%d" % number: b"new" for number in range(0, 90, 9)}
         fill(source, old)
         with following(address(source[0]), target) as follow:
             follow.wait_until_following()
@@ -153,11 +154,11 @@ def test_a_second_shard_that_restarts_during_a_refusal_is_checked_too(is_saved: 
             restart(source[2])
             failures = follow.status()["failures"]
             follow.wait_for(lambda: follow.status()["failures"] > failures + 2, "three more attempts")
-        fill(source, new)
+        fill(source, old | new)
         save(source[1])  # The file stands for a backup of the first shard.
         restart(source[1])
         assert ("without its data" in wait_for_verdict(source[0], target)) is not is_saved
-        assert everything([target]) == (new if is_saved else old)
+        assert everything([target]) == (old | new if is_saved else old)
 
 
 def test_a_renamed_flush_causes_a_full_sync_and_replace_starts_over() -> None:
@@ -210,6 +211,12 @@ def test_a_lost_source_stays_refused_until_it_restarts_with_its_data() -> None:
         set_keys(source, 20, size=2)  # The applications write the same keys again.
         assert "without its data" in wait_for_verdict(source, target)
         assert everything([target]) == before
+        save(source)
+        source.kill()
+        source.start()
+        assert "without its data" in wait_for_verdict(source, target)
+        set_keys(source, 20)
+        ask(source, "SET", "k1", "another value")
         save(source)  # The file stands for a backup.
         source.kill()
         source.start()
