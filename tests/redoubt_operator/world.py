@@ -481,7 +481,8 @@ class World:
                 moved = server.table.pop(slot, 0)
                 self.plane.switch(giver, server, 1 << slot)
                 server.table[slot] = server.table.get(slot, 0) + moved
-                del giver.open_slots[slot], server.open_slots[slot]
+                del giver.open_slots[slot]
+                server.open_slots.pop(slot, None)
             case do.CancelMoves():
                 self.plane.cancel_exports(server)
             case do.SetConfig(directives=pairs):

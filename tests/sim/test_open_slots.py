@@ -12,13 +12,13 @@ from tests.sim.managed import Managed
 from tests.sim.shards import tag_in
 
 OPENING = ("importing", "migrating", "first key", "second key")
-ENDINGS = (("on target", "on source"), ("on source", "on target"))
+ENDINGS = (("on target", "on source"), ("on source", "on target"), ("stable on target",))
 
 
 @pytest.mark.parametrize(("giver", "taker"), [(0, 2), (2, 0)], ids=["to a higher epoch", "to a lower epoch"])
 @pytest.mark.parametrize(
     ("ending", "pause_after"),
-    [*((ENDINGS[0], at) for at in (1, 3, 4, 5)), *((ENDINGS[1], at) for at in (4, 5))],
+    [*((ENDINGS[0], at) for at in (1, 3, 4, 5)), *((ENDINGS[1], at) for at in (4, 5)), (ENDINGS[2], 5)],
 )
 def test_no_key_is_lost_and_the_slot_is_served(giver, taker, ending, pause_after) -> None:
     stage = Managed(1, 3, 0)
@@ -34,6 +34,7 @@ def test_no_key_is_lost_and_the_slot_is_served(giver, taker, ending, pause_after
         "migrating": (source, *setslot, "MIGRATING", stage.node_id(target)),
         "first key": (source, "MIGRATE", target, 6379, keys[0], 0, 5000),
         "second key": (source, "MIGRATE", target, 6379, keys[1], 0, 5000),
+        "stable on target": (target, *setslot, "STABLE"),
         "on target": (target, *setslot, "NODE", stage.node_id(target)),
         "on source": (source, *setslot, "NODE", stage.node_id(target)),
     }

@@ -106,6 +106,9 @@ async def close_slot(pool: ConnectionPool, action: CloseSlot) -> None:
 async def finish_slot(pool: ConnectionPool, action: FinishSlot) -> None:
     """Complete a key-by-key migration, as `redis-cli --cluster fix` does."""
     importer, source = pool.existing(action.target.uid), pool.existing(action.source.uid)
+    await importer.call(
+        "CLUSTER", "SETSLOT", action.slot, "IMPORTING", action.source_id, deadline_s=COMMAND_DEADLINE_S
+    )
     # The source serves every key that it has, so its value wins.
     await _send_keys(source, action.slot, action.target.ip, importer, "REPLACE")
     for one in (importer, source):

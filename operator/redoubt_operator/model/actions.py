@@ -396,6 +396,7 @@ class FinishSlot:
     node_id: str  # of the target
     slot: int
     source: ActionTarget
+    source_id: str
     because: str
     shard: int | None = None
 

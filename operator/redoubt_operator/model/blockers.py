@@ -296,8 +296,7 @@ class BlockerReason(DeclaredBlocker):
     )
     SLOTS_OPEN = (
         BlockerType("SlotsOpen", Priority.OPERATION, Stalls.NO),
-        "`CLUSTER SETSLOT` left slots open for a minute. The operator returns their keys to the owner and "
-        "closes them.",
+        "`CLUSTER SETSLOT` left slots open for a minute. The operator finishes or undoes their migration.",
         "If the blocker persists, run `redis-cli --cluster check`.",
     )
     TOPOLOGY_WAITS = (

@@ -4,7 +4,7 @@ An interrupted key-by-key resharding leaves a slot's keys split between two mast
 clients forever and blocks slot migrations. Manual resharding also opens slots briefly, so the operator closes
 a slot only after a minute.
 
-A migration that both sides know of is finished, because only that direction is safe under writes: while keys
+A migration that the source knows of is finished, because only that direction is safe under writes: while keys
 return, their owner would take them for missing. If only the importing side knows of the migration, clients
 cannot reach its keys, which return to the slot's owner. No key is dropped.
 
@@ -74,6 +74,13 @@ def _source_of(view: ClusterView, importer: Server, slot: int) -> Server | None:
     return None
 
 
+def _importer_of(view: ClusterView, source: Server, slot: int) -> Server | None:
+    """Return the master that a slot is migrating to, which may have keys even if it is not importing."""
+    own = source.knows(source.node_id)
+    masters = (shard.master for shard in view.shards if shard.master is not None)
+    return next((one for one in masters if own and f"[{slot}->-{one.node_id}]" in own.open_slots), None)
+
+
 def _includes(slots: Iterable[SlotRange], slot: int) -> bool:
     return any(one.first <= slot <= one.last for one in slots)
 
@@ -87,11 +94,11 @@ def _close(view: ClusterView, server: Server, slots: list[tuple[int, bool]], dra
             f"least {int(OPEN_TIMEOUT_S)} s."
         )
         owner = next((one.master for one in view.shards if one.master and _includes(one.slots, slot)), None)
-        if is_import and (source := _source_of(view, server, slot)):
-            draft.do(
-                FinishSlot(target(server), server.node_id, slot, target(source), because, server.shard),
-                WAITING_S,
-            )
+        source = _source_of(view, server, slot) if is_import else server if owner is server else None
+        importer = server if is_import else _importer_of(view, server, slot)
+        if source is not None and importer is not None:
+            sides = (target(importer), importer.node_id, slot, target(source), source.node_id)
+            draft.do(FinishSlot(*sides, because, server.shard), WAITING_S)
         elif owner is not None:
             return_to = target(owner) if is_import and owner is not server else None
             draft.do(CloseSlot(target(server), slot, return_to, because, server.shard), WAITING_S)
