@@ -37,8 +37,12 @@ class Probes:
         self._attempts: dict[str, int] = {}
 
     def have_tried_all(self) -> bool:
-        """Return whether each other site has answered or failed to answer."""
-        return all(name in self._ended_ms for name in self.site.other_sites())
+        """Return whether each other site has answered or failed to answer since site-primary changed.
+
+        A new node ignores a term that contradicts that directive, and must not take its group for missing.
+        """
+        since_ms = self.site.wanted_since_ms
+        return all(self._ended_ms.get(name, -1) >= since_ms for name in self.site.other_sites())
 
     def has_passed_trial(self, name: str) -> bool:
         """Return whether this master has logged in to its counterpart since site-primary changed."""

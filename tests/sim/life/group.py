@@ -180,8 +180,12 @@ class Group:
             others = [one.cluster for one in self.sites if one is not site and one.cluster.holds("DataLost")]
             reason = site.cluster.condition("PrimarySiteApplied")["reason"]
             is_promoting = reason == "Promoting" and site.status["primary"] == site.name
-            advice = f"site {site.name} is the standby of this site, which has lost its data"
-            is_advised = any(advice in one["evidence"] for cluster in others for one in cluster.blockers())
+            advice = (
+                f"site {site.name} is the standby of this site, which has lost its data",
+                f"because site {site.name} still has its data",
+            )
+            evidence = [one["evidence"] for cluster in others for one in cluster.blockers()]
+            is_advised = any(one in text for one in advice for text in evidence)
             if others and (is_promoting or (is_advised and site is self.primary)) and not self.is_forcing():
                 self.force(site)
 
