@@ -1,4 +1,4 @@
-"""A short client matrix: all eight libraries at every pace, without TLS. The campaign runs the rest.
+"""A short client matrix: all eight libraries as writers, without TLS. The campaign runs the rest.
 
 The machine is shared with other tests, so this module does not judge how long a write takes.
 """
@@ -28,7 +28,7 @@ def matrix(platform: Platform) -> Iterator[Matrix]:
     with ExitStack() as resources:
         made = Matrix(platform, LANGUAGES, resources)
         for spec in (sharded, spec_of("Replicated")):
-            made.add_cluster(spec)
+            made.add_cluster(spec, paces=("busy", "occasional", "idle"))
         yield made
 
 
