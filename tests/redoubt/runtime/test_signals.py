@@ -77,7 +77,8 @@ def test_a_daemon_lets_go_of_its_caller_and_is_found_by_its_pid_file(tmp_path: P
     until(lambda: pid_file.exists() and pid_file.read_text().endswith("\n"))
     pid = int(pid_file.read_text())
     try:
-        assert Connection(port).ask("PING") == PONG
+        connection = Connection(port)
+        until(lambda: connection.ask("PING") == PONG)  # The PID file is written before the data is loaded.
         assert os.getsid(pid) == pid
         title = Path(f"/proc/{pid}/cmdline").read_bytes().rstrip(b"\0")
         assert title == b"cache 127.0.0.1:%d" % port
