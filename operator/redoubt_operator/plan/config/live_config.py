@@ -189,12 +189,15 @@ def _wanted(spec: ClusterSpec, view: ClusterView, server: Server) -> dict[str, s
     if directives.advertises_hostnames(spec):  # Newer Pods also get the hostname as an argument.
         wanted[directives.HOST_NAME] = member_host(server.pod.name, meta.name, meta.namespace)
     limit = server.pod.memory_limit_bytes
-    if limit is not None and "maxmemory" not in spec.config:
+    if "maxmemory" not in spec.config:
         has_target = spec.autoscaling is not None and spec.autoscaling.target_hit_ratio_percent is not None
         is_due = server.pod.name not in view.pods_deferred
-        if has_target or (is_due and spec.memory.eviction_policy in CACHE_POLICIES):
-            limit = min(limit, memory_limit_bytes(spec) or limit)
-        wanted["maxmemory"] = str(maxmemory_for(spec, limit))
+        evicts_first = has_target or (is_due and spec.memory.eviction_policy in CACHE_POLICIES)
+        if limit is not None:
+            limit = min(limit, memory_limit_bytes(spec) or limit) if evicts_first else limit
+            wanted["maxmemory"] = str(maxmemory_for(spec, limit))
+        elif not evicts_first:
+            wanted.pop("maxmemory", None)  # A limit that proves too small must not stop this Pod's writes.
     if (leaving := leaving_maxmemory(spec, view, server)) and "maxmemory" in wanted:
         wanted["maxmemory"] = str(min(leaving, size_bytes(wanted["maxmemory"]) or leaving))
     return wanted
