@@ -307,7 +307,7 @@ class OperatorModel:
                 continue
             words, done = words_of(action)
             deadline_ms = HANDOVER_DEADLINE_MS if isinstance(action, do.Handover) else ORDER_DEADLINE_MS
-            question = yield from self._order(target.uid, words, deadline_ms)
+            question = yield from self._send_command(target.uid, words, deadline_ms)
             if not question.has_reply:
                 return
             if isinstance(question.reply, ErrorReply):
@@ -317,7 +317,7 @@ class OperatorModel:
                     return
             self.done.append(action)
 
-    def _order(self, uid: str, words: list[str], deadline_ms: int) -> Process:
+    def _send_command(self, uid: str, words: list[str], deadline_ms: int) -> Process:
         """Send a command, and return its Question. Drop the connection if no reply arrives."""
         connection = self._connections.get(uid)
         if connection is None:
@@ -340,7 +340,7 @@ class OperatorModel:
         try:
             while True:
                 call = step.send(reply)
-                question = yield from self._order(call.uid, call.words, ORDER_DEADLINE_MS)
+                question = yield from self._send_command(call.uid, call.words, ORDER_DEADLINE_MS)
                 reply = question.reply if question.has_reply else ErrorReply(b"no reply")
         except CommandRefused as refusal:
             self.refusals.append((action, refusal.text.encode()))
