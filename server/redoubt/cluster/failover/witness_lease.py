@@ -8,6 +8,7 @@ A witness has exited if it says so, or if it closes its link and then refuses co
 a service mesh looks the same when it dies, but then closes the clients' connections too. A refusal therefore
 releases only the connections that were open before it. If the operator's connection has closed together with
 the witness's link, later evidence counts for nothing: the operator may have promoted that witness meanwhile.
+For the same reason, this node then attests no fence until the peer in question has answered again.
 
 As a witness, this node confirms nothing to an excluded node, and reports when that node's lease has ended.
 
@@ -99,8 +100,10 @@ class WitnessLease:
             return
         self._note_exit(node, dialed_ms, now_ms)
         earliest_ms, latest_ms = node.answered_ms - REFUSAL_MS_MAX, node.hung_up_ms + REFUSAL_MS_MAX
-        if node.exited_ms and operator_lost_ms and earliest_ms <= operator_lost_ms <= latest_ms:
-            node.is_exit_doubted = True
+        if operator_lost_ms and earliest_ms <= operator_lost_ms <= latest_ms:
+            self._absent_ms = now_ms  # If this node's own proxy has died, its peers see an exit too.
+            if node.exited_ms:
+                node.is_exit_doubted = True
 
     def heard(self, node: ClusterNode, message: Message, now_ms: int) -> None:
         """Note an exit or a return. A yielding master flags itself FAIL and has not returned yet."""
