@@ -255,8 +255,8 @@ class Cluster(ClusterRouter):
     def is_changing_owner(self, key: bytes) -> bool:
         return key_slot(key) in self.routing.held
 
-    def note_replicated_deletion(self, first_key: bytes, count: int) -> None:
-        self.migrations.sweeper.follow(key_slot(first_key), count)
+    def note_replicated_deletion(self, first_key: bytes, count: int, is_expiry: bool) -> None:
+        self.migrations.sweeper.follow(key_slot(first_key), count, is_expiry)
 
     def shard_slots(self) -> list[int]:
         return list(slots_of(self.topology.owned_by_shard()))

@@ -60,13 +60,13 @@ class SlotSweeper:
                 foreign |= node.slots
         self._add_occupied(foreign & ~mask_of(self.topology.importing))
 
-    def follow(self, slot: int, count: int) -> None:
-        """As a replica, count deleted keys of another shard's slot as swept, instead of as writes."""
+    def follow(self, slot: int, count: int, is_expiry: bool) -> None:
+        """As a replica, count deleted keys as swept instead of as writes, if they have expired or moved."""
         owner = self.topology.owners[slot]
-        if owner is not None and owner.shard_id != self.topology.myself.shard_id:
+        if is_expiry or (owner is not None and owner.shard_id != self.topology.myself.shard_id):
             self.state.dispatcher.elements_changed -= count  # The dispatcher is about to add them.
             self.state.persistence.note_swept(count)
-            self.state.replication.sweeps_applied += 1
+            self.state.replication.incidental_applied += 1
 
     def tick(self) -> None:
         """Delete one slice of keys."""

@@ -79,8 +79,8 @@ class ClusterHook:
         """Return whether the key must not change, because its slot is being handed over right now."""
         return False
 
-    def note_replicated_deletion(self, first_key: bytes, count: int) -> None:
-        """Handle a DEL from the master, which may be sweeping the keys of a slot that has moved away."""
+    def note_replicated_deletion(self, first_key: bytes, count: int, is_expiry: bool) -> None:
+        """Handle a DEL from the master, which may be an expiry or the sweep of a slot that has moved away."""
 
     def shard_slots(self) -> list[int]:
         """Return the slots of this node's shard in ascending order."""

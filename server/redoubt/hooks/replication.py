@@ -50,8 +50,8 @@ class ReplicationHook:
         self.origin = 0
         # Writes must be fed, because a backlog exists. The hot path tests only this flag.
         self.is_feeding = False
-        # The replicated deletions of keys that another shard now has. Their loss is no lost write.
-        self.sweeps_applied = 0
+        # The replicated deletions of keys that have expired or moved. Their loss is no lost write.
+        self.incidental_applied = 0
         # This server has accepted writes since its dataset last matched another server's.
         self.has_own_writes = True
         # The newest diverged file, or "".
@@ -76,6 +76,9 @@ class ReplicationHook:
     def feed_incidental(self, database: int, argv: list[bytes]) -> None:
         """Append a command whose loss is no lost write, such as an expiry, an eviction or a message."""
         self.feed(database, argv)
+
+    def count_as_write(self, offset: int) -> None:
+        """Note that the loss of the incidental command which ends at this offset has become a lost write."""
 
     def admit_newer(self, command: str, version: int, is_replayed: bool) -> None:
         """Announce a write that needs this RDB version. Raise CommandError if a replica would discard it."""

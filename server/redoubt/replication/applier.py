@@ -130,8 +130,8 @@ class Applier:
         return applied + self._take(whole_bytes) if applied else self._take(whole_bytes)
 
     def _writes_applied(self) -> int:
-        """Count the commands, apart from deletions of keys that another shard now has."""
-        return self.session.commands_processed - self.replica.replication.sweeps_applied
+        """Count the commands, apart from deletions of keys that have expired or moved."""
+        return self.session.commands_processed - self.replica.replication.incidental_applied
 
     def can_run_without_room(self) -> bool:
         """Return whether more input could bring a deletion that can run, and is safe to buffer."""

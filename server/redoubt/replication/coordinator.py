@@ -80,6 +80,9 @@ class Replication(ReplicationHook):
         self.stream.feed(database, argv)
         self.stream.written_offset = written_offset
 
+    def count_as_write(self, offset: int) -> None:
+        self.stream.written_offset = max(self.stream.written_offset, offset)
+
     def admit_newer(self, command: str, version: int, is_replayed: bool) -> None:
         self.older_replicas.admit(command, version, is_replayed)
 

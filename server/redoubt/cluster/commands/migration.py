@@ -298,7 +298,7 @@ def _propagate(ctx: Session, argv: list[bytes], database: int = 0) -> None:
     """
     replication = ctx.state.replication
     if replication.is_feeding:
-        replication.feed(database, argv)
+        replication.feed_incidental(database, argv)  # `Import.succeed` turns the import into a write.
 
 
 def _handle_from_source(

@@ -68,6 +68,7 @@ class Import:
         self._attempt = 0
         self._ready_offset = 0
         self._ready_ms = 0
+        self._installed_offset = 0
         self._commit_offset = 0
         self._commit_ms = 0
         # The reserved config epoch, and when that epoch was replicated.
@@ -224,6 +225,7 @@ class Import:
         self.install(epoch)
         words = [self.job.source_id.encode(), self.job.target_id.encode(), b"%d" % epoch]
         self._feed_replicas(b"COMMIT", [*words, *range_words(self.job.mask)])
+        self._installed_offset = self.state.replication.offset
         self.context.feed_slot_ownership(self.job.mask, True)
 
     def _reserve_epoch(self, floor: int, now_ms: int) -> None:
@@ -318,7 +320,7 @@ class Import:
     def _feed_replicas(self, word: bytes, rest: list[bytes]) -> None:
         replication = self.state.replication
         if not replication.is_replica and replication.is_feeding:
-            replication.feed(0, [b"CLUSTER", b"SYNCSLOTS", word, self.job.name.encode(), *rest])
+            replication.feed_incidental(0, [b"CLUSTER", b"SYNCSLOTS", word, self.job.name.encode(), *rest])
 
     def _objection(self) -> str:
         """Return why the source cannot grant these slots, or an empty string."""
@@ -405,6 +407,8 @@ class Import:
         self.job.finish(how, message, now_ms)
 
     def succeed(self, now_ms: int) -> None:
+        # Until now, the source would have kept its keys if this shard had lost them.
+        self.state.replication.count_as_write(self._installed_offset)
         self._leave_session()
         self.job.finish(job_state.SUCCESS, "", now_ms)
 

@@ -91,6 +91,8 @@ def unlink(ctx: Session, argv: list[bytes]) -> Reply:
 def _delete(ctx: Session, argv: list[bytes], is_lazy: bool = False) -> Reply:
     deleted = 0
     db = ctx.db
+    # A master sends each expiry as the deletion of one key.
+    is_expiry = ctx.is_master_link and len(argv) == 2 and 0 < db.expire_at(argv[1]) <= ctx.state.unix_ms()
     for index in range(1, len(argv)):
         key = argv[index]
         if db.delete_live(key, ctx.now_ms, is_lazy):
@@ -101,7 +103,7 @@ def _delete(ctx: Session, argv: list[bytes], is_lazy: bool = False) -> Reply:
     if deleted:
         ctx.elements = deleted
         if ctx.is_master_link and ctx.state.cluster is not None:
-            ctx.state.cluster.note_replicated_deletion(argv[1], deleted)
+            ctx.state.cluster.note_replicated_deletion(argv[1], deleted, is_expiry)
     return deleted
 
 
