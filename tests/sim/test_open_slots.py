@@ -60,3 +60,22 @@ def test_no_key_is_lost_and_the_slot_is_served(giver, taker, ending, pause_after
     for step in steps[pause_after:]:
         stage.client.ask(*commands[step])  # The person ignores errors.
     check()
+
+
+def test_saved_keys_survive_a_crash_of_the_target_after_the_operator_has_moved_them() -> None:
+    stage = Managed(1, 3, 0, storage={"size": "1Gi"}, persistence={"mode": "rdb"})
+    source, target = stage.master_of(0), stage.master_of(2)
+    key = f"{{{tag_in(0, 100)}}}"
+    slot = key_slot(key.encode())
+    stage.must(source, "SET", key, "value")
+    for one in (source, target):
+        stage.must(one, "SAVE")
+    stage.must(target, "CLUSTER", "SETSLOT", slot, "IMPORTING", stage.node_id(source))
+    stage.must(source, "CLUSTER", "SETSLOT", slot, "MIGRATING", stage.node_id(target))
+    stage.world.run(int(OPEN_TIMEOUT_S + 15) * 1000)
+
+    stage.fail_power([target])
+    stage.world.run(1_000)
+    stage.wait_healthy()
+
+    assert stage.client.ask(stage.master_of(2), "GET", key) == b"value"

@@ -241,7 +241,7 @@ def _run_rules(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: float)
     # Resharding.
     reshard(spec, view, draft, now_s)
     remove_empty_shards(spec, view, draft)
-    close_open_slots(view, draft, now_s)
+    close_open_slots(spec, view, draft, now_s)
 
     # Initial data.
     reconcile_bootstrap(spec, view, draft, now_s)

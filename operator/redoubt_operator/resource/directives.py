@@ -99,6 +99,11 @@ def live_directives(spec: ClusterSpec) -> dict[str, str]:
     return live
 
 
+def has_save_points(spec: ClusterSpec) -> bool:
+    """Return whether the members write RDB files by themselves."""
+    return bool(live_directives(spec)["save"].strip('"').split())
+
+
 def restart_directives(spec: ClusterSpec) -> dict[str, str]:
     """Return the directives that need a restart. They are part of the Pod's revision."""
     return {name: value for name, value in spec.config.items() if name in NEEDS_RESTART}

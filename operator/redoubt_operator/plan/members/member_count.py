@@ -20,7 +20,6 @@ from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.file_actions import SaveSnapshot
 from redoubt_operator.model.observation import Claim
 from redoubt_operator.plan.auth.passwords import is_record_ours
-from redoubt_operator.plan.config.directive_values import is_applied
 from redoubt_operator.plan.core.deletion_hints import retained_volumes_hint
 from redoubt_operator.plan.core.draft import SOON_S, WAITING_S, Blocker, Draft, pod_deletion, target
 from redoubt_operator.plan.core.messages import named
@@ -31,7 +30,7 @@ from redoubt_operator.plan.manifests import objects, pods
 from redoubt_operator.plan.manifests.pods import GRACE_PERIOD_S
 from redoubt_operator.plan.owned.disruption_budgets import allows_eviction
 from redoubt_operator.plan.owned.volumes import attainable_size
-from redoubt_operator.resource.directives import live_directives
+from redoubt_operator.resource.directives import has_save_points
 from redoubt_operator.resource.spec import ClusterSpec
 
 RETURN_GRACE_S: Final = 30.0  # How long to wait for a terminating Pod beyond its grace period.
@@ -283,7 +282,7 @@ def spread_of(view: ClusterView, servers: Iterable[Server]) -> tuple[int, int]:
 def _delete_volumes(spec: ClusterSpec, shard: Shard, draft: Draft) -> None:
     """A full sync writes no snapshot, so a removed member's volume may have the only one."""
     master = shard.master
-    takes_snapshots = spec.storage is not None and not is_applied("save", live_directives(spec)["save"], "")
+    takes_snapshots = spec.storage is not None and has_save_points(spec)
     status = master.status if master is not None and master.pod.claim and takes_snapshots else None
     if master is not None and status is not None and status.saves == 0 and shard.unmounted:
         draft.requeue(WAITING_S)

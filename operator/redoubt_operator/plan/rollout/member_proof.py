@@ -12,7 +12,6 @@ that has failed the proof, so the proof ignores a member's role.
 from typing import Final, NamedTuple
 
 from redoubt_operator.model.file_actions import SaveSnapshot
-from redoubt_operator.plan.config.directive_values import is_applied
 from redoubt_operator.plan.config.member_memory import (
     SHARE_MAX,
     data_bytes,
@@ -26,7 +25,7 @@ from redoubt_operator.plan.core.view import ClusterView, Server, Shard
 from redoubt_operator.plan.failover.unwritable_master import FREE_BYTES_MIN
 from redoubt_operator.plan.members.member_count import is_outdated
 from redoubt_operator.plan.owned.volumes import is_on_trial
-from redoubt_operator.resource.directives import live_directives
+from redoubt_operator.resource.directives import has_save_points
 from redoubt_operator.resource.maxmemory import MIB, memory_limit_bytes
 from redoubt_operator.resource.spec import ClusterSpec
 
@@ -120,7 +119,7 @@ def lacks_room(spec: ClusterSpec, shard: Shard, limit: int | None) -> bool:
 
 def awaiting_trial(spec: ClusterSpec, view: ClusterView, shard: Shard) -> list[Server]:
     """Return the replacements that must still show that their new volumes can hold a snapshot."""
-    if is_applied("save", live_directives(spec)["save"], ""):
+    if not has_save_points(spec):
         return []
     return [one for one in replacements(view, shard) if is_on_trial(view, shard, one) and _must_save(one)]
 

@@ -16,7 +16,6 @@ from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.condition_type import Condition
 from redoubt_operator.model.conditions import Hibernated, Ready, Reconciling
 from redoubt_operator.model.timestamps import rfc3339
-from redoubt_operator.plan.config.directive_values import is_applied
 from redoubt_operator.plan.config.live_config import Difference, refused_directives
 from redoubt_operator.plan.core.conditions import previous_condition
 from redoubt_operator.plan.core.draft import WAITING_S, Blocker, Draft, pod_deletion
@@ -187,8 +186,7 @@ def _missing_persistence(spec: ClusterSpec, view: ClusterView) -> tuple[str, str
         return "spec.storage is not set", "Configure storage and persistence"
     if spec.persistence_mode is PersistenceMode.NONE:
         return "spec.persistence.mode is none", "Set spec.persistence.mode to rdb or aof"
-    has_snapshots = not is_applied("save", directives.directives(spec)["save"], "")
-    if spec.persistence_mode is PersistenceMode.RDB and not has_snapshots:
+    if spec.persistence_mode is PersistenceMode.RDB and not directives.has_save_points(spec):
         return "spec.config.save is empty, which disables the snapshot at shutdown", "Remove spec.config.save"
     # `hibernate` would wait forever for the masters to report this value, and no repair runs meanwhile.
     if any(one.directive == "save" for one in refused_directives(spec, view)):

@@ -16,18 +16,21 @@ from typing import Any, Final
 
 from redoubt_operator.model.actions import CloseSlot, FinishSlot
 from redoubt_operator.model.blockers import BlockerReason
+from redoubt_operator.model.file_actions import SaveSnapshot
 from redoubt_operator.model.slots import SlotRange
 from redoubt_operator.model.timestamps import rfc3339, seconds
 from redoubt_operator.plan.core.draft import WAITING_S, Blocker, Draft, target
 from redoubt_operator.plan.core.messages import counted
 from redoubt_operator.plan.core.view import ClusterView, Server
+from redoubt_operator.resource.directives import has_save_points
+from redoubt_operator.resource.spec import ClusterSpec
 
 OPEN_TIMEOUT_S: Final = 60.0
 CLOSED_AT_ONCE_MAX: Final = 16  # Per server and reconcile, to keep the shard's action list short.
 SHOWN_MAX: Final = 100
 
 
-def close_open_slots(view: ClusterView, draft: Draft, now_s: float) -> None:
+def close_open_slots(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: float) -> None:
     """Record the open slots, and close those that have been open for `OPEN_TIMEOUT_S`."""
     before = {
         (str(row.get("pod")), str(row.get("slot"))): str(row.get("since"))
@@ -44,7 +47,7 @@ def close_open_slots(view: ClusterView, draft: Draft, now_s: float) -> None:
             # Close the importing side first. That side may hold keys that the owner lacks.
             if now_s - (seconds(since) or now_s) >= OPEN_TIMEOUT_S and (is_import or slot not in importing):
                 overdue.append((slot, is_import))
-        _close(view, server, overdue[:CLOSED_AT_ONCE_MAX], draft)
+        _close(spec, view, server, overdue[:CLOSED_AT_ONCE_MAX], draft)
     draft.open_slots = tuple(rows[:SHOWN_MAX])
     if rows:
         draft.requeue(WAITING_S)
@@ -85,7 +88,9 @@ def _includes(slots: Iterable[SlotRange], slot: int) -> bool:
     return any(one.first <= slot <= one.last for one in slots)
 
 
-def _close(view: ClusterView, server: Server, slots: list[tuple[int, bool]], draft: Draft) -> None:
+def _close(
+    spec: ClusterSpec, view: ClusterView, server: Server, slots: list[tuple[int, bool]], draft: Draft
+) -> None:
     if not slots or draft.is_busy(server.shard):
         return
     for slot, is_import in slots:
@@ -99,6 +104,9 @@ def _close(view: ClusterView, server: Server, slots: list[tuple[int, bool]], dra
         if source is not None and importer is not None:
             sides = (target(importer), importer.node_id, slot, target(source), source.node_id)
             draft.do(FinishSlot(*sides, because, server.shard), WAITING_S)
+            if has_save_points(spec):  # The source may have saved the keys long ago.
+                because = f"Saving a snapshot on Pod {importer.pod.name}, which has received slot {slot}."
+                draft.do(SaveSnapshot(target(importer), because, server.shard), WAITING_S)
         elif owner is not None:
             return_to = target(owner) if is_import and owner is not server else None
             draft.do(CloseSlot(target(server), slot, return_to, because, server.shard), WAITING_S)
