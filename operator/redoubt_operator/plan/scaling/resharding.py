@@ -203,7 +203,16 @@ def _start_moves(
     moves = []
     for move in journal.moves:
         if move.state is MigrationState.WAITING and move.failures > FAILURES_TOLERATED:
-            draft.block(_failure_blocker(spec, view, move))
+            # The data may have grown since the plan was made.
+            shortfall = headroom_shortfall(view, {(move.source, move.target): move.slots}, spec)
+            if (
+                shortfall
+                and not view.shards[move.source].is_leaving
+                and not view.shards[move.target].is_empty
+            ):
+                journal = _give_up(view, journal, move, shortfall, draft, now_s)
+                continue
+            draft.block(_headroom_blocker(shortfall) if shortfall else _failure_blocker(move))
         may_begin = (
             move.state is MigrationState.WAITING
             and (move.source, move.target) in written
@@ -282,10 +291,19 @@ def _headroom_blocker(shortfall: str) -> Blocker:
     )
 
 
-def _failure_blocker(spec: ClusterSpec, view: ClusterView, move: PlannedMigration) -> Blocker:
-    """Name the lack of memory if the data has grown since the plan was made."""
-    if shortfall := headroom_shortfall(view, {(move.source, move.target): move.slots}, spec):
-        return _headroom_blocker(shortfall)
+def _give_up(
+    view: ClusterView, journal: MigrationJournal, move: PlannedMigration, why: str, draft: Draft, now_s: float
+) -> MigrationJournal:
+    """Report a migration that was to improve the balance. Keeping it would prevent a rebalance."""
+    because = f"Skipped the migration of {move}. {why} Request a rebalance."
+    draft.actions.append(RecordEvent("Warning", "MoveSkipped", because))
+    before = journal.rebalance
+    if before is None or before.get("result") != "Accepted":
+        return journal
+    return _record_rebalance(view, journal, str(before.get("request")), "Refused", because, draft, now_s)
+
+
+def _failure_blocker(move: PlannedMigration) -> Blocker:
     return Blocker(
         BlockerReason.MOVE_FAILS,
         f"The migration of {move} failed {move.failures} times: {move.message}",
