@@ -20,6 +20,7 @@ from redoubt_operator.kubectl.staleness import operator_warning
 from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.names import ACCEPT_STALE, ANNOTATION_FORCE_PROMOTION, ANNOTATION_RESYNC
 from redoubt_operator.plan.core.messages import sentences
+from redoubt_operator.plan.scaling.hibernation import HIBERNATED, HIBERNATING
 
 CONTINUES_EMPTY: Final = "Warning: this site continues without the lost data that a standby site still has."
 RESYNC_STANDBYS: Final = (
@@ -59,6 +60,9 @@ async def promote(kube: Kube, wanted: Promotion, on_progress: Callable[[str], No
             f"site {site} has never linked to a primary site, so it has no data to promote. "
             f"Run `kubectl redoubt status {wanted.name}` for the state of the link"
         )
+    # The request would wait for the wake, and then depose a primary site that may be healthy again.
+    if status.get("phase") in (HIBERNATING, HIBERNATED):
+        raise Refused(f"{wanted.name} is hibernated at site {site}. Wake the cluster, and repeat the command")
     if wanted.is_forced:
         return await _force(kube, wanted, site, status, on_progress)
     return await _switch_over(kube, wanted, site, on_progress)

@@ -333,8 +333,8 @@ class BlockerReason(DeclaredBlocker):
     )
     CANNOT_HIBERNATE = (
         BlockerType("CannotHibernate", Priority.OPERATION, Stalls.SOMETIMES, grace_s=5),
-        "Hibernation would lose data, or a shard could not wake, so the cluster keeps running.",
-        "Correct the storage or persistence settings, or recover the blocked shard or the failed replica.",
+        "Hibernation would lose data, interrupt a site switchover, or leave a shard unable to wake.",
+        "Correct the storage or persistence settings, finish the switchover, or recover the member.",
     )
     HIBERNATION_WAITS = (
         BlockerType("HibernationWaits", Priority.OPERATION, Stalls.YES),

@@ -155,6 +155,13 @@ class TestWithAndWithoutForce:
         assert (ended.status, api.writes) == (1, [])
         assert "site us has never linked" in ended.errors
 
+    def test_a_hibernated_site_fails(self, promote: Promote, flags: tuple[str, ...]) -> None:
+        api = site(STANDBY)
+        api.objects[PATH]["status"]["phase"] = "Hibernated"
+        ended = promote(api, *flags)
+        assert (ended.status, api.writes) == (1, [])
+        assert "Wake the cluster" in ended.errors
+
     def test_a_cluster_without_sites_fails(self, promote: Promote, flags: tuple[str, ...]) -> None:
         api = FakeApi()
         api.put(PATH, {"spec": {}})

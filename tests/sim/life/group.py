@@ -124,6 +124,7 @@ class Group:
         self._calm_ms = 0  # When all sites were last linked, without a disturbance.
         self.have_lacked: set[Site] = set()  # The sites that lacked a write when they reported a loss.
         self._named = dict.fromkeys(self.sites, first.name)  # spec.sites.primary
+        self._named_ms = 0  # When the last site gets the current value.
         for site in self.sites:
             site.group, site.disturbances.peers = self, [one.disturbances for one in self.sites]
             site.clients.on_failure = lambda what: None
@@ -154,6 +155,7 @@ class Group:
     def name_primary(self, primary: Site, delay_ms: int = 0) -> None:
         """Set `spec.sites.primary` at one site after the other."""
         self.primary, random = primary, primary.cluster.random
+        self._named_ms = self.world.now_ms + (len(self.sites) - 1) * delay_ms
 
         def edit(site: Site) -> None:
             self._named[site] = self.primary.name
@@ -194,6 +196,7 @@ class Group:
         self._refresh()
         for site in (*self.standbys(), self.primary):  # The journals follow the slots of the last site.
             site.follow()
+            self._check_hibernation(site)
             if site.is_exposed():
                 self.exposed_ms = self.world.now_ms
             if site not in self.have_lacked and site.cluster.holds("DataLost"):
@@ -209,6 +212,15 @@ class Group:
             self._withdraw_requests()
         if not self.is_forcing() or self.promotions[-1].is_decided:
             self._resync_on_request()
+
+    def _check_hibernation(self, site: Site) -> None:
+        """A primary site that is to hand over and to hibernate must hand over first."""
+        if site is self.primary or not site.cluster.holds("Hibernated") or site.status["role"] == "Standby":
+            return
+        faults = [one for each in self.sites for one in each.disturbances.unsettled()]
+        was_linked = len(self.sites) == 2 and self._named_ms - self._calm_ms <= SAMPLE_MS
+        if was_linked and len(faults) == 1 and faults[0].began_ms >= self._named_ms:
+            raise Violation("no fault", f"site {site.name} hibernates before its switchover has ended")
 
     def _refresh(self) -> None:
         """Give the operators the current addresses, because the simulation has no load balancers."""

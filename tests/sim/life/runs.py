@@ -115,6 +115,7 @@ STORIES: Final = (
     "name-primary in=standby then=0, await-switch then=0, kill on=master",
     "name-primary in=standby then=0, await-switch then=0, cut-site scope=member then=2s",
     "name-primary in=standby, cut-site",
+    "name-primary in=standby then=0, hibernate in=standby",
     "scale, name-primary in=standby",
     "delay-sites, isolate on=master in=primary then=8s",
     "cut-site, flood in=primary, scale",

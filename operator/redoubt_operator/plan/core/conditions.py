@@ -41,6 +41,11 @@ ADOPTED: Final = "VolumesAdopted"
 RESTORING_S: Final = 2.0  # The bootstrap Pod's progress triggers no watch event.
 
 
+def has_hibernation_begun(seen: Observation) -> bool:
+    reason = previous_condition(seen, Hibernated.name).get("reason")
+    return reason in (Hibernated.HIBERNATING.name, Hibernated.HIBERNATED.name)
+
+
 def previous_condition(seen: Observation, type_: str) -> Mapping[str, Any]:
     """Return a condition from the previous status, or {}."""
     for one in seen.status.get("conditions") or ():

@@ -17,11 +17,12 @@ from redoubt_operator.model.condition_type import Condition
 from redoubt_operator.model.conditions import Hibernated, Ready, Reconciling
 from redoubt_operator.model.timestamps import rfc3339
 from redoubt_operator.plan.config.live_config import Difference, refused_directives
-from redoubt_operator.plan.core.conditions import previous_condition
+from redoubt_operator.plan.core.conditions import has_hibernation_begun, previous_condition
 from redoubt_operator.plan.core.draft import WAITING_S, Blocker, Draft, pod_deletion
 from redoubt_operator.plan.core.messages import counted, named
 from redoubt_operator.plan.core.view import ClusterView, ServerState, Shard
 from redoubt_operator.plan.members.volume_replacement import is_reloading_damaged_files
+from redoubt_operator.plan.sites.switchover import is_switchover_under_way
 from redoubt_operator.resource import directives
 from redoubt_operator.resource.spec import ClusterSpec
 from redoubt_operator.resource.storage import PersistenceMode
@@ -60,13 +61,30 @@ def should_hibernate(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: 
             )
         )
         return False
-    return not lack and not _awaits_proof(view, draft) and not _awaits_repair(view, draft, now_s)
+    if lack or has_hibernation_begun(view.seen):
+        return not lack
+    return not (
+        _awaits_switchover(spec, view, draft)
+        or _awaits_proof(view, draft)
+        or _awaits_repair(view, draft, now_s)
+    )
+
+
+def _awaits_switchover(spec: ClusterSpec, view: ClusterView, draft: Draft) -> bool:
+    """Return whether a site switchover must end first, because the next primary site needs this one."""
+    if spec.sites is None or not is_switchover_under_way(spec.sites, view):
+        return False
+    evidence = f"{draft.hibernation_reason}, but the switchover between the sites has not ended."
+    hint = (
+        "The cluster hibernates when the new primary site accepts writes. Set the same spec.sites.primary at "
+        "every site, and see the condition PrimarySiteApplied."
+    )
+    draft.block(Blocker(BlockerReason.CANNOT_HIBERNATE, evidence, hint, is_transient=True))
+    return True
 
 
 def _awaits_proof(view: ClusterView, draft: Draft) -> bool:
     """Return whether a synchronous shard must recover first, because a restart weakens a member's proof."""
-    if _has_begun(view):
-        return False
     waiting = [
         one.index for one in view.shards if one.is_synchronous and one.servers and not one.has_proven_master
     ]
@@ -79,8 +97,6 @@ def _awaits_proof(view: ClusterView, draft: Draft) -> bool:
 
 def _awaits_repair(view: ClusterView, draft: Draft, now_s: float) -> bool:
     """Return whether a serving shard has a volume that would not come back. Repairs continue meanwhile."""
-    if _has_begun(view):
-        return False
     is_waiting = False
     for shard in view.shards:
         if shard.master is None or shard.is_empty:
@@ -109,10 +125,6 @@ def _failing_volumes(shard: Shard, now_s: float) -> list[str]:
 
 def _repair_hint(shard: Shard) -> str:
     return f"Shard {shard.index} needs every volume to wake. Recover the member, or retire its volume."
-
-
-def _has_begun(view: ClusterView) -> bool:
-    return previous_condition(view.seen, Hibernated.name).get("reason") in (HIBERNATING, HIBERNATED)
 
 
 def _check_schedule(spec: ClusterSpec, draft: Draft, now_s: float) -> None:

@@ -16,6 +16,7 @@ from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.names import SITE_USER, ca_secret_name
 from redoubt_operator.model.observation import Certificates, Unknown
 from redoubt_operator.model.sites import SiteSecrets
+from redoubt_operator.plan.core.conditions import has_hibernation_begun
 from redoubt_operator.plan.core.draft import SOON_S, WAITING_S, Blocker, Draft, target
 from redoubt_operator.plan.core.messages import named
 from redoubt_operator.plan.core.view import ClusterView, Server
@@ -44,9 +45,11 @@ def configure_sites(spec: ClusterSpec, view: ClusterView, draft: Draft) -> None:
     _report_unsupported(view, draft)
     credentials = _credentials(spec, spec.sites, view, draft)
     sites = spec.sites
-    stays_primary = why_handover_waits(sites, view, draft) or stale_request(sites, view)
+    # A switchover must not begin while the members stop.
+    is_held = has_hibernation_begun(view.seen) or why_handover_waits(sites, view, draft)
+    primary = current_term(sites, view).primary if is_held else sites.primary
     wanted = {
-        "site-primary": sites.self_ if stays_primary else sites.primary,
+        "site-primary": sites.self_ if stale_request(sites, view) else primary,
         "site-name": sites.self_,
         "site-compression": "yes" if sites.compression else "no",
         "site-user": SITE_USER,

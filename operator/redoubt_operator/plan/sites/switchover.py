@@ -32,6 +32,18 @@ def switchover_ready(spec: ClusterSpec, view: ClusterView) -> Condition:
     return SwitchoverReady.READY("A switchover would succeed.")
 
 
+def is_switchover_under_way(sites: Sites, view: ClusterView) -> bool:
+    """Return whether this site takes part in a switchover that has begun, or that has the link to begin."""
+    term = current_term(sites, view)
+    if term.is_promoting:
+        return bool(view.reachable_servers)
+    if term.primary == sites.self_:
+        is_linked = any(sites.primary in standby_lags_ms(shard) for shard in view.shards)
+        return is_linked and not stale_request(sites, view)
+    statuses = map(master_status, view.shards)
+    return sites.primary == sites.self_ and any(one and one.site_link == "up" for one in statuses)
+
+
 def stale_request(sites: Sites, view: ClusterView) -> str:
     """Return `spec.sites.primary` if it would undo a forced promotion by accident, or else "".
 
