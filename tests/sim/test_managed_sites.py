@@ -50,6 +50,21 @@ def test_a_running_cluster_becomes_a_primary_and_its_new_standby_never_accepts_a
     assert (eu.sites["role"], us.sites["role"], us.sites["lagSeconds"]) == ("Primary", "Standby", 0)
 
 
+def test_each_member_of_an_idle_standby_saves_its_full_sync():
+    pair = Pair(storage={"size": "1Gi"}, persistence={"mode": "rdb"})
+    eu = pair.add("eu")
+    pair.wait(eu.accepts_writes, "eu runs")
+    assert eu.write("old") == ALL
+    us = pair.add("us")
+    pair.wait_linked()
+    pair.run(1_000)
+    pair.cut()
+    for address in us.states():
+        pair.world.kill(address)
+    pair.run(10_000)
+    assert sum(len(state.keyspaces[0]) for state in us.states().values()) == 2 * ALL
+
+
 @pytest.mark.parametrize(
     ("spec", "order"),
     [

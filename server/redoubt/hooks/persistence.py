@@ -39,6 +39,9 @@ class PersistenceHook:
     def save_soon(self, now_ms: int) -> None:
         """Start a background save now, or as soon as one is allowed."""
 
+    def outdate_file(self) -> None:
+        """Schedule a save if a restart would load the RDB file, which lacks a change other than a write."""
+
     def save_status(self) -> list[tuple[str, str | int]]:
         """Return the fields of REDOUBT STATUS that show the progress of `save_soon`."""
         return []

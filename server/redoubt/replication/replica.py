@@ -176,6 +176,7 @@ class Replica:
             self.stream.timestamps.enable(self.state.now_ms)
         self.state.log.synced_offset = -1  # the fsynced offset belonged to the replaced dataset
         self.state.log.full_sync_ended(True)
+        self.state.persistence.outdate_file()
         if self.state.cluster is not None:
             self.state.cluster.full_sync_installed(fields)
 

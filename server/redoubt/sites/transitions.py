@@ -287,6 +287,8 @@ class Transitions:
         written = replace(written, origin=origin, inherited_ms=inherited_ms, inherited=inherited)
         site.write(replace(written, awaited_site=awaited, departures=record.departures if record else ()))
         site.cluster.migrations.sweeper.add_foreign()
+        if record is not None and record.term.primary != site.name:
+            site.state.persistence.outdate_file()  # The file still has the record of a standby.
         if awaited:
             log.warning("This shard is empty and refuses writes, because site %s has its data", awaited)
         else:

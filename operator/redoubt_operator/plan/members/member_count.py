@@ -280,7 +280,7 @@ def spread_of(view: ClusterView, servers: Iterable[Server]) -> tuple[int, int]:
 
 
 def _delete_volumes(spec: ClusterSpec, shard: Shard, draft: Draft) -> None:
-    """A full sync writes no snapshot, so a removed member's volume may have the only one."""
+    """Until the master has saved, a removed member's volume may have the only snapshot."""
     master = shard.master
     takes_snapshots = spec.storage is not None and has_save_points(spec)
     status = master.status if master is not None and master.pod.claim and takes_snapshots else None

@@ -158,6 +158,6 @@ def _must_save(server: Server) -> bool:
         return False
     has_ample_space = status.disk_free_bytes >= COPIES_ON_VOLUME * status.dataset_bytes + FREE_BYTES_MIN
     is_unknown = status.disk_free_bytes < 0
-    # A full sync writes no file, so without the first save a finished move would leave the volumes empty.
+    # An older server saves nothing after a full sync, so a finished move would leave the volumes empty.
     saves_wanted = 1 if has_ample_space or is_unknown else TRIAL_SAVES
     return bool(status.write_error) or status.saves < saves_wanted

@@ -75,5 +75,5 @@ class ImportSave:
         if self.has_begun and running is not None and running is not self._older and not running.is_written():
             dump.give_up_background()  # Its walk cannot follow the keys into the visible databases.
             dump.is_scheduled = True
-        elif not self._is_in_file and self.state.config.save and self.state.config.appendonly != "yes":
-            dump.is_scheduled = True  # Even without new keys, the file may have old keys of the slots.
+        elif not self._is_in_file:
+            dump.outdate_file()  # Even without new keys, the file may have old keys of the slots.

@@ -160,6 +160,10 @@ class DumpFile(PersistenceHook):
         self.is_scheduled = True
         self.tick(now_ms)
 
+    def outdate_file(self) -> None:
+        if self.state.config.save and self.state.config.appendonly != "yes":
+            self.is_scheduled = True
+
     def save_status(self) -> list[tuple[str, str | int]]:
         return [("saves", self.saves), ("saving", int(self.is_scheduled or self.is_saving()))]
 
