@@ -33,6 +33,10 @@ class MemoryPoint:
     time_ms: int = 1000
     passes: int = 0
 
+    @property
+    def candidates(self) -> frozenset[str]:
+        return frozenset({self.name})
+
     def check(self) -> None:
         self.passes = 0
 

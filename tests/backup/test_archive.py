@@ -13,9 +13,11 @@ from redoubt.backup.archive import archiver as supervision
 from redoubt.backup.archive.cut_points import ALL_SLOTS
 from redoubt.backup.archive.discovery import Master
 from redoubt.backup.archive.shard_reader import ShardReader
+from redoubt.backup.restore.marker import Marker
 from redoubt.data.key_slot import key_slot
 from redoubt.resp.replies import OK
 from redoubt.toolkit.options import ConnectionOptions
+from redoubt.toolkit.transfer.targets import RESTORE_MARKER_KEY
 from testbed.preloaded import server_process
 from testbed.process_cluster import (
     CLUSTER,
@@ -189,6 +191,19 @@ def test_timelines_follow_each_other_without_a_gap_and_expire_by_time(store):
     [(first_ms, last_ms)] = ranges(store)
     assert first_ms <= stopped_ms - 2000 and moment_ms <= last_ms and (store / "notes.txt").exists()
     writer.check(store, max(first_ms, moment_ms))
+
+
+def test_latest_replaces_an_interrupted_restore_of_an_earlier_timeline(store):
+    with server_process("--bind", HOST) as source, server_process("--bind", HOST) as target:
+        ask(source, "SET", "key", "value")
+        with archiving(store, address(source), *OFTEN, "--base-backup-interval", "1"):
+            until(lambda: len(list(store.glob("*/checkpoint-0000000001.json"))) > 1, "a second timeline")
+        command = ("restore", "--store", store, "--until", "latest", "--to", address(target))
+        for name, code in (("another", 1), (min(store.iterdir()).name, 0)):
+            ask(target, "SET", RESTORE_MARKER_KEY, Marker("id", name, key_filter=b"\xff").encoded())
+            ask(target, "SET", "deleted since", "value")
+            assert backup(*command).returncode == code
+        assert contents([target]) == {b"key": b"value"}
 
 
 def test_a_stop_interrupts_the_next_base_backup_before_it_ends_the_current_timeline():

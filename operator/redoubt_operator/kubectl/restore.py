@@ -154,6 +154,10 @@ async def follow_restore(
             )
             return Outcome(text, False)
         if held.get("Ready", {}).get("status") == "True":
+            if (lost := held.get("DataLost", {})).get("status") == "True":
+                return Outcome(
+                    f"{name}: the cluster has lost data during the restore: {lost['message']}", False
+                )
             return Outcome(f"{name}: {held.get('DataRestored', held['Ready'])['message']}", True)
         if status.get("phase") == "Invalid":
             return Outcome(f"{name}: {status.get('message')}", False)

@@ -193,6 +193,11 @@ def _restore_point(
         timeline, time_ms = selection.select(store, args.name, args.identity, args.until)
         point = point_of(store, timeline, time_ms, identity)
         point.renames = _renames(args)
+        if not args.name and timeline.source:
+            listed = catalogue.backups(store).backups
+            point.candidates |= {
+                one.name for one in listed if one.is_archive and one.source == timeline.source
+            }
         return timeline.manifest, point, timeline
     if not args.name:
         raise TransferError(Reason.INVALID_OPTIONS, "specify a backup NAME, or a time with --until")

@@ -11,7 +11,7 @@ from contextlib import closing
 
 from redoubt_operator.model import names
 from redoubt_operator.model.timestamps import rfc3339
-from redoubt_operator.plan.backup.lost_result import KEEP_HINT
+from redoubt_operator.plan.backup.lost_result import KEEP
 from redoubt_operator.plan.core.conditions import ANNOTATION_ACKNOWLEDGE_LOSS
 from tests.e2e.life import steps
 from tests.e2e.life.backups import Restore
@@ -68,7 +68,7 @@ def _has_recovered(life: Life) -> bool:
     if life.restore is not None and _correct(life, life.restore):
         life.model.replace(life.restore.values)
     hints = [one["hint"] for one in life.cluster.blockers()]
-    if life.layout.source and KEEP_HINT in hints and life.cluster.holds("DataLost"):
+    if life.layout.source and KEEP in hints and life.cluster.holds("DataLost"):
         life.cluster.annotate(ANNOTATION_ACKNOWLEDGE_LOSS, rfc3339(time.time()))
     life.follow()
     return life.is_calm()

@@ -160,6 +160,19 @@ def test_adopting_old_volumes_is_not_a_restore(tmp_path: Path, capsys: pytest.Ca
     assert ended.status == 1 and "nothing was restored, because PersistentVolumeClaims" in ended.errors
 
 
+def test_a_loss_before_ready_fails_the_restore(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    api = api_with(**OLD)
+
+    async def lose() -> None:
+        if (new := api.objects.get(f"{API}/redoubtclusters/again")) is not None:
+            types = ("Ready", "DataRestored", "DataLost")
+            new["status"] = {"conditions": [{"type": one, "status": "True", "message": one} for one in types]}
+
+    api.gate = lose
+    ended = command(api, tmp_path, capsys, "restore", "cache", "again")
+    assert ended.status == 1 and ended.errors.endswith("has lost data during the restore: DataLost")
+
+
 def test_backups_are_listed_with_the_archive(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     ended = command(api_with(**OLD), tmp_path, capsys, "backups", "cache")
     lines = [line.split() for line in ended.output.splitlines()]

@@ -27,7 +27,7 @@ from redoubt.toolkit.transfer.error_hints import COPY_ANYWAY
 from redoubt_operator.model.names import restore_pod_name
 from redoubt_operator.model.timestamps import rfc3339
 from redoubt_operator.observe.projection import job_report
-from redoubt_operator.plan.backup.lost_result import KEEP_HINT
+from redoubt_operator.plan.backup.lost_result import KEEP
 from redoubt_operator.plan.core.conditions import ANNOTATION_ACKNOWLEDGE_LOSS
 from testbed.simulator.programs import Program
 from testbed.simulator.world import CLIENT_PORT, NotInTime
@@ -178,7 +178,7 @@ class Migration:
         """Keep the data if the result has ended with its Pod, and the target has lost its copy too."""
         cluster = self.cluster
         has_lost = self.is_done and cluster.holds("DataLost")
-        if has_lost and any(KEEP_HINT in one["hint"] for one in cluster.blockers()):
+        if has_lost and any(KEEP in one["hint"] for one in cluster.blockers()):
             cluster.annotate(ANNOTATION_ACKNOWLEDGE_LOSS, rfc3339(self.world.now_ms / 1000))
 
     def _check_cutover(self, claim: str) -> None:

@@ -15,9 +15,9 @@ from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.names import restore_pod_name
 from redoubt_operator.model.observation import JobPod, Observation, Unknown
 from redoubt_operator.plan.backup.lost_result import (
-    KEEP_HINT,
     may_have_finished,
     recovered_result,
+    unknown_result_hint,
     with_migration_evidence,
 )
 from redoubt_operator.plan.backup.member_addresses import names_no_member
@@ -130,7 +130,7 @@ def reconcile_bootstrap(spec: ClusterSpec, view: ClusterView, draft: Draft, now_
     if after.phase is Phase.FAILED:
         hint = "Fix the reported error, then delete the cluster and create it again."
         hint = NOT_EMPTY_HINT if after.reason == TARGET_NOT_EMPTY else hint
-        hint = KEEP_HINT if may_have_finished(after, view) else hint
+        hint = unknown_result_hint(spec, view, draft) if may_have_finished(after, view) else hint
         draft.block(Blocker(BlockerReason.RESTORE_FAILED, f"{after.reason}: {after.message}", hint))
     elif not after.is_over:
         _report_stuck_pod(work, draft, now_s)

@@ -11,7 +11,7 @@ from dataclasses import replace
 from typing import Final
 
 from redoubt_operator.model.timestamps import seconds
-from redoubt_operator.plan.backup.volume_adoption import FOLLOW_KEY, NO_MARKER, TARGET_NOT_EMPTY
+from redoubt_operator.plan.backup.volume_adoption import FOLLOW_KEY, NO_MARKER, START_OVER, TARGET_NOT_EMPTY
 from redoubt_operator.plan.core.completeness import data_gaps, has_loss
 from redoubt_operator.plan.core.conditions import (
     ADOPTED,
@@ -24,8 +24,7 @@ from redoubt_operator.plan.core.jobs import JobStatus, Phase
 from redoubt_operator.plan.core.view import ClusterView
 from redoubt_operator.resource.spec import ClusterSpec
 
-KEEP_HINT: Final = (
-    "An earlier attempt may have finished, and clients may have written since, so do not delete the cluster. "
+KEEP: Final = (
     f"To keep the data without verification, set the annotation {ANNOTATION_ACKNOWLEDGE_LOSS} to the "
     "current time."
 )
@@ -62,6 +61,19 @@ def may_have_finished(journal: JobStatus, view: ClusterView) -> bool:
     """Return whether an attempt has refused to overwrite data that an earlier attempt may have written."""
     is_refused = journal.phase is Phase.FAILED and journal.reason == TARGET_NOT_EMPTY
     return is_refused and journal.attempts > 1 and _markers(view) <= {NO_MARKER}
+
+
+def unknown_result_hint(spec: ClusterSpec, view: ClusterView, draft: Draft) -> str:
+    """Return the hint for a bootstrap that `may_have_finished`."""
+    if _has_lost_data(spec, view, draft):  # The lost shard may have had the marker.
+        return (
+            "A shard has lost its data, so the remaining data is incomplete. It may be that of an "
+            f"unfinished attempt. {START_OVER} That also deletes any writes of clients. {KEEP}"
+        )
+    return (
+        "An earlier attempt may have finished, and clients may have written since, so do not delete the "
+        f"cluster. {KEEP}"
+    )
 
 
 def _has_lost_data(spec: ClusterSpec, view: ClusterView, draft: Draft) -> bool:

@@ -73,6 +73,7 @@ class _Replay:
     def __init__(self, store: Store, timeline: Timeline, time_ms: int, identity: Any) -> None:
         self.id = f"{timeline.manifest.id}@{time_ms}"
         self.name = timeline.name
+        self.candidates = frozenset({timeline.name})
         self.time_ms = time_ms
         self.warning = ""
         """Set by `check` if completeness cannot be proven."""

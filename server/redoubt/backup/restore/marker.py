@@ -101,7 +101,7 @@ def interrupted_restore(target: TransferTarget, point: RestorePoint) -> Marker |
     if not any(found.values()):
         return None
     marker = read_marker(target)
-    if marker and (marker.is_of(point) or (marker.name == point.name and marker.key_filter)):
+    if marker and (marker.is_of(point) or (marker.name in point.candidates and marker.key_filter)):
         return marker
     address = max(found, key=lambda one: found[one])
     text = f"{address} has {found[address]} keys, and a restore never overwrites data. Choose an empty target"

@@ -45,6 +45,10 @@ class RestorePoint(Protocol):
         """The name of the backup."""
 
     @property
+    def candidates(self) -> frozenset[str]:
+        """The names that the same command may have selected earlier, as the latest time moves on."""
+
+    @property
     def time_ms(self) -> int:
         """The time as of which the data is restored."""
 
@@ -64,6 +68,7 @@ class BackupPoint:
         """`progress` counts the RDB bytes that the shards' `read` functions stream."""
         self.id = manifest.id
         self.name = manifest.name
+        self.candidates = frozenset({manifest.name})
         self.time_ms = manifest.created_at_ms
         self._store = store
         self._manifest = manifest

@@ -87,6 +87,18 @@ def test_a_migration_that_lost_the_shard_with_its_marker_is_not_complete() -> No
         acknowledge(world, world.now_s)
 
 
+def test_a_restore_that_lost_the_shard_with_its_marker_is_not_called_finished() -> None:
+    world = begun(BACKUP)
+    world.restore = None
+    for name in [name for name in world.hosts if name.startswith("demo-0-")]:
+        world.delete(name, is_forced=True)
+    world.volumes = {name: one for name, one in world.volumes.items() if "demo-0-" not in name}
+    rounds(world, 20)
+    end_bootstrap(world, 1, reason="TargetNotEmpty", message="has 100 keys")
+    [hint] = [one["hint"] for one in world.status["blockers"] if one["reason"] == "RestoreFailed"]
+    assert "remaining data is incomplete" in hint and "To bootstrap again" in hint
+
+
 @pytest.mark.parametrize("bootstrap", [BACKUP, SERVER], ids=["backup", "replicaOf"])
 def test_data_without_evidence_is_kept_on_request_and_never_by_itself(bootstrap: dict[str, Any]) -> None:
     world = begun(bootstrap)
