@@ -23,6 +23,7 @@ from redoubt_operator.model.actions import (
     SetPasswords,
     StorePasswords,
 )
+from redoubt_operator.model.member_status import Phase
 from redoubt_operator.model.names import OPERATOR_USER
 from redoubt_operator.model.observation import Member, PodPhase, Unknown
 from redoubt_operator.model.sample import Sample
@@ -164,6 +165,9 @@ class Judge(World):
         if not host.server.lines and not host.server.data_epoch and not host.server.is_serving:
             return  # The server has no peers and no data, so it is not a member yet.
         assert not host.server.is_serving, f"no-master-restarted-before-switchover: {action.because}"
+        is_shard_down = self.master(host.pod.shard or 0) is None
+        if is_shard_down and host.server.phase is not Phase.ASSIGNED and host.pod.claim:
+            return  # The server has served nothing since it loaded its volume.
         others = [one for one in self.shard(host.pod.shard or 0) if one is not host]
         staying = [
             one for one in others if not one.pod.is_terminating and one.pod.phase is not PodPhase.FAILED

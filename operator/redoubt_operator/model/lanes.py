@@ -79,8 +79,8 @@ def lane_of(action: Action) -> Lane:
         return ("passwords", action.target.uid)
     if isinstance(action, NameWitnesses):
         return ("servers", action.target.uid)  # A failing sibling must not keep a master from its release.
-    if isinstance(action, LabelPod) and adds_tags(action):
-        return ("objects", action.uid)  # A Service needs the tags, whatever else the API server refuses.
+    if isinstance(action, LabelPod):
+        return ("objects", action.uid)  # The Services need the labels, whatever else the API server refuses.
     return ("objects" if isinstance(action, _OBJECTS) else "servers", action.shard)
 
 

@@ -89,6 +89,7 @@ from redoubt_operator.plan.rollout.in_place_resize import resize_pods_in_place
 from redoubt_operator.plan.rollout.last_working_spec import (
     WORKING_FIELD,
     last_working_spec,
+    make_room_for_volumes,
     pause_update,
     with_fallback,
 )
@@ -285,6 +286,7 @@ def _repair_shard(
 ) -> None:
     lock_out_earlier_leaders(view, shard, draft)
     repair_pods(spec, view, shard, draft, now_s)
+    make_room_for_volumes(view, shard, draft)
     if not delete_unused_claims(spec, view, shard, draft) and may_add_member(spec, view, shard, draft):
         create_missing_pods(spec, view, shard, draft, now_s)
     delete_replaced_volumes(spec, shard, draft)

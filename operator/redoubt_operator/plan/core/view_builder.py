@@ -199,7 +199,8 @@ def _shard(
     statuses = [server.status for server in servers if server.status is not None]
     epochs += [status.config_epoch for status in statuses if status.slots or status.slots_at_boot]
     mounted = {server.pod.claim for server in servers if server.state is not ServerState.LOST}
-    unseen = _unseen_copies(servers, foreign, _blank(servers, mine, seen) if recorded else set())
+    blank = _blank(servers, mine, seen) if recorded else set()
+    unseen = _unseen_copies(servers, foreign, blank)
     unseen += [f"Volume {one} may hold these slots and is unread." for one in orphaned.unread_volumes[:1]]
     shard = Shard(
         index=index,
@@ -230,7 +231,7 @@ def _shard(
         has_guessed_slots=orphaned.is_guess,
         # A shard without slots has no data, so its volumes hold no copy.
         unmounted=tuple(
-            claim for claim in mine if slots and claim.name not in mounted and not claim.is_terminating
+            one for one in mine if slots and one.name not in mounted | blank and not one.is_terminating
         ),
     )
     if spec.durability.is_synchronous and _has_synchronous_volumes(shard):
@@ -301,8 +302,15 @@ def _blank(servers: list[Server], claims: tuple[Claim, ...], seen: Observation) 
     The caller must know that the shard has run. In a new resource, a pending claim may bind to old data.
     """
     unscheduled = {one.pod.claim for one in servers if one.pod.unschedulable}
-    pending = (one for one in claims if one.is_blank)
-    return {one.name for one in pending if one.uid in seen.warnings or one.name in unscheduled}
+    named, refused = {one.pod.claim for one in servers}, {one.shard for one in seen.api_refusals}
+    return {
+        one.name
+        for one in claims
+        if one.is_blank
+        if one.uid in seen.warnings
+        or one.name in unscheduled
+        or (one.name not in named and one.shard in refused)
+    }
 
 
 def _unseen_copies(servers: list[Server], foreign: tuple[Pod, ...], blank: set[str]) -> list[str]:

@@ -23,7 +23,8 @@ DEFERRED_S: Final = 30.0  # A full node may free capacity by then. Otherwise a n
 
 def resize_pods_in_place(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: float) -> None:
     """Take the next step for every Pod that can reach the wanted revision in place."""
-    for server in view.servers:
+    # A refusal ends a shard's lane. The master comes last, so that it cannot outgrow its replicas.
+    for server in sorted(view.servers, key=lambda one: one.is_serving_master):
         if server.pod.name in view.pods_resizable and server.is_staying:
             _resize(spec, view, server, draft, now_s)
 

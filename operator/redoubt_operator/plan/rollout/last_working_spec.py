@@ -16,10 +16,11 @@ from dataclasses import replace
 from typing import Any, Final
 
 from redoubt_operator.model.blockers import BlockerReason
+from redoubt_operator.model.member_status import Phase
 from redoubt_operator.model.timestamps import rfc3339, seconds
 from redoubt_operator.plan.core.draft import WAITING_S, Blocker, Draft, pod_deletion
 from redoubt_operator.plan.core.messages import sentences
-from redoubt_operator.plan.core.view import ClusterView, Fallback, Server, ServerState
+from redoubt_operator.plan.core.view import ClusterView, Fallback, Server, ServerState, Shard
 from redoubt_operator.plan.manifests.pods import image_of, revision, revision_with_image
 from redoubt_operator.plan.members.pod_repair import crash_reason, stuck_reason
 from redoubt_operator.plan.owned.api_errors import REVERT, hint_for, suspects_for
@@ -90,6 +91,25 @@ def pause_update(view: ClusterView, draft: Draft) -> None:
     hint = f"{hint_for(cause, REVERT)} The operator tries the update again at {retry_at}."
     draft.block(Blocker(BlockerReason.ROLL_HALTED, cause, hint, suspects=suspects_for(cause)))
     draft.requeue(WAITING_S)
+
+
+def make_room_for_volumes(view: ClusterView, shard: Shard, draft: Draft) -> None:
+    """Restart a waiting member of a shard that lacks a master because the Pod for a volume is refused.
+
+    Members with another template may use up the quota, and no rolling update runs without a master. They have
+    no role yet, so their volumes have all their data. Call this before creating Pods, whose refusal ends the
+    lane.
+    """
+    fallback = view.fallback_for(shard.index)
+    is_refused = any(one.shard == shard.index for one in view.seen.api_refusals)
+    is_retrying = view.update_pause is not None and fallback is None
+    if shard.master is not None or shard.unseen or not shard.unmounted or not is_refused or is_retrying:
+        return
+    wanted = view.revision if fallback is None else fallback.revision
+    waiting = (one for one in shard.staying if one.status and one.status.phase is not Phase.ASSIGNED)
+    if victim := next((one for one in waiting if one.pod.revision != wanted), None):
+        because = f"Deleted Pod {victim.pod.name}, which has no role, to make room for the other members."
+        draft.do(pod_deletion(victim, because), WAITING_S)
 
 
 def _pause(view: ClusterView, failing: Mapping[str, str], now_s: float) -> Mapping[str, Any] | None:

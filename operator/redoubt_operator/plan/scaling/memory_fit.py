@@ -84,10 +84,7 @@ def _objection(spec: ClusterSpec, view: ClusterView, fields: str) -> Blocker | N
         return None
     sizes = {one.index: max(map(data_bytes, _loaded(one))) for one in shards if _loaded(one)}
     merged_bytes = sum(sizes.values()) // spec.shards if spec.shards < len(shards) else 0
-    # The revert of an increase that never reached a shard takes nothing away, however full the shard is.
-    shrinking = [
-        one for one in shards if all((limit_bytes(it) or math.inf) > room_bytes for it in one.staying)
-    ]
+    shrinking = [one for one in shards if _is_shrinking(one, room_bytes)]
     for shard in sorted(shrinking, key=lambda one: -sizes.get(one.index, 0)):
         needed_bytes = int(max(sizes.get(shard.index, 0), merged_bytes) / SHARE_MAX)
         if needed_bytes > room_bytes:
@@ -97,6 +94,12 @@ def _objection(spec: ClusterSpec, view: ClusterView, fields: str) -> Blocker | N
             hint = "The operator checks the change when a member of the shard has loaded its data."
             return Blocker(BlockerReason.MEMORY_TOO_SMALL, evidence, hint)
     return None
+
+
+def _is_shrinking(shard: Shard, room_bytes: float) -> bool:
+    """The revert of an increase that never reached the master takes nothing away, however full the shard."""
+    members = shard.staying if shard.master is None else [shard.master]
+    return all((limit_bytes(one) or math.inf) > room_bytes for one in members)
 
 
 def _loaded(shard: Shard) -> list[Server]:

@@ -1,0 +1,84 @@
+"""A quota that refuses a part of a change costs a shard neither its master nor its room for data."""
+
+from dataclasses import replace
+
+import pytest
+
+from redoubt_operator.model.actions import CreatePod, ResizePod
+from redoubt_operator.model.observation import ApiRefusal
+from redoubt_operator.resource.quantity import bytes_of
+from testbed.data_plane.model import Refusal
+from tests.redoubt_operator.judge import Judge, keys_of
+
+BASE = {"shards": 1, "replicasPerShard": 2, "resources": {"limits": {"memory": "256Mi"}}}
+CHANGES = {"memory": {"resources": {"limits": {"memory": "384Mi"}}}, "replicas": {"replicasPerShard": 4}}
+
+
+class Limited(Judge):
+    """A world with a quota on memory limits, whose claims are bound when their first Pod exists."""
+
+    def __init__(self, quota_mib):
+        self.quota_bytes, self.admitted = quota_mib << 20, {}
+        super().__init__({**BASE, "storage": {"size": "1Gi"}})
+        self.converge()
+        self.write(100)
+        self.converge()
+
+    def _ask_api(self, action):
+        if isinstance(action, CreatePod):
+            name, resources = action.manifest["metadata"]["name"], action.manifest["spec"]["containers"][0]
+            self._admit(name, resources["resources"])
+        elif isinstance(action, ResizePod):
+            self._admit(action.pod, action.resources)
+
+    def _admit(self, name, resources):
+        limit = bytes_of(resources["limits"]["memory"])
+        others = sum(self.admitted[host.pod.name] for host in self.hosts.values() if host.pod.name != name)
+        if others + limit > self.quota_bytes:
+            self.api_refusals.append(ApiRefusal(f"Pod {name}", "exceeded quota", 0))
+            raise Refusal("403")
+        self.admitted[name] = limit
+
+    def _create_claim(self, manifest):
+        super()._create_claim(manifest)
+        self._set_phase(manifest["metadata"]["name"], "Pending")
+
+    def _scheduled(self, pod):
+        self._set_phase(pod.claim, "Bound")
+        return super()._scheduled(pod)
+
+    def _set_phase(self, name, phase):
+        claim, disk = self.volumes[name]
+        self.volumes[name] = replace(claim, phase=phase), disk
+
+    def run(self, steps=25):
+        for _ in range(steps):
+            self.reconcile()
+            self.step()
+
+
+@pytest.mark.parametrize("is_reverted", [False, True])
+@pytest.mark.parametrize("deleted", ["master", "all"])
+@pytest.mark.parametrize("change", CHANGES)
+def test_deleted_pods_return_to_their_roles(change, deleted, is_reverted):
+    world = Limited(3 * 256)
+    keys = keys_of(world)
+    world.edit(**CHANGES[change])
+    world.run(5)
+    for host in [world.master(0)] if deleted == "master" else list(world.hosts.values()):
+        world.delete(host.pod.name)
+    world.run(8)
+    if is_reverted:
+        world.edit(**BASE)
+    world.run()
+    assert world.master(0).pod.role_label == "master"
+    assert keys_of(world) == keys
+
+
+@pytest.mark.parametrize("room", [1, 2])
+def test_the_master_grows_only_after_its_replicas(room):
+    world = Limited(3 * 256 + room * 128)
+    world.edit(**CHANGES["memory"])
+    world.run()
+    limits = [host.pod.memory_limit_bytes >> 20 for host in world.hosts.values()]
+    assert (limits.count(384), world.master(0).pod.memory_limit_bytes >> 20) == (room, 256)
