@@ -15,6 +15,7 @@ from typing import Final
 
 from redoubt.data.keyspace.digest import dataset_digest
 from redoubt.persist.aof.log import AppendLog
+from redoubt.persist.aof.rewrite import NEEDED_PAUSE_MS
 from redoubt.resp.replies import ErrorReply
 from tests.sim import linearizability, porcupine
 from tests.sim.life.audit import NOTICE_MS
@@ -206,9 +207,9 @@ def expose_damage(life: Life, histories: dict[Journal, bytes], saves: bool = Tru
         for address in cluster.addresses() if layout.persistence == "rdb" and saves else ():
             life.clients.ask(address, [[b"SAVE"]])
         # Writes wait in memory during an fsync, and one that began on a slow disk can still be running.
-        reaches(
-            life, lambda: not any(_has_unwritten_log(life, one) for one in cluster.addresses()), NOTICE_MS
-        )
+        # A first rewrite that has failed on a full volume is repeated after a pause.
+        limit_ms = NOTICE_MS + NEEDED_PAUSE_MS
+        reaches(life, lambda: not any(_has_unwritten_log(life, one) for one in cluster.addresses()), limit_ms)
         perform(life, Step("kill", {"scope": "all"}))
     elif layout.replicas:
         perform(life, Step("kill"))
@@ -220,7 +221,7 @@ def expose_damage(life: Life, histories: dict[Journal, bytes], saves: bool = Tru
 def _has_unwritten_log(life: Life, address: str) -> bool:
     host = life.world.hosts.get(address)
     log = host.node.state.log if host is not None and host.node is not None else None
-    return isinstance(log, AppendLog) and log.writer.pending_bytes > 0
+    return isinstance(log, AppendLog) and (log.writer.pending_bytes > 0 or log.is_outdated())
 
 
 def check_unchanged(life: Life, histories: dict[Journal, bytes], cause: str) -> None:
