@@ -60,6 +60,22 @@ def test_the_primary_serves_without_a_pause_until_the_obstacle_is_gone(cause, co
     assert get(us) == b"old"
 
 
+def test_a_switchover_waits_for_a_former_master_that_could_return_as_a_writer():
+    group = filled(shards=3).join()
+    eu, us = group.sites
+    former = eu.master_of(0)
+    group.world.freeze(former)
+    group.world.run(10_000)
+    for site in group.sites:
+        site.configure(site_primary="us")
+    group.world.run(6_000)
+    assert eu.master_of(0) != former and not us.accepts_writes()
+    group.world.thaw(former)
+    for site in group.sites:
+        site.configure(site_primary="us")
+    group.wait_settled(us)
+
+
 def test_a_broken_reverse_link_shows_at_both_sites_without_any_request():
     group = filled(shards=1, replicas=0).join()
     break_reverse_link(group)

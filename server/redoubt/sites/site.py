@@ -206,8 +206,14 @@ class Site:
 
     def is_record_everywhere(self) -> bool:
         """Return whether every member of this shard has the record, including those that are down."""
-        members = len(self.topology.myself.replicas)
-        return self.is_record_replicated() and self.replication.successor_count() >= members
+        return self.is_record_replicated() and self.are_members_connected()
+
+    def are_members_connected(self) -> bool:
+        """Return whether all other members of this shard replicate it. A failed former master counts too."""
+        myself = self.topology.myself
+        masters = [node for node in self.topology.nodes.values() if node.is_master and node is not myself]
+        former = [node for node in masters if node.shard_id == myself.shard_id != ""]
+        return self.replication.successor_count() >= len(myself.replicas) + len(former)
 
     # Problems.
 

@@ -41,7 +41,7 @@ def obstacle_to_handover(site: Site, name: str, downstream: Downstream, probes: 
         return not_caught_up(name)
     if obstacle := standby.progress.obstacle or _silent_replica(site):
         return obstacle
-    if site.replication.successor_count() < len(site.topology.myself.replicas):
+    if not site.are_members_connected():
         return Obstacle("ReplicaUnresponsive", f"a replica at site {site.name} is not connected")
     if failure := probes.trial_failure(name):
         return Obstacle("ReverseLinkDown", f"site {site.name} could not replicate afterwards: {failure}")
