@@ -42,6 +42,7 @@ RESTORING_S: Final = 2.0  # The bootstrap Pod's progress triggers no watch event
 
 
 def has_hibernation_begun(seen: Observation) -> bool:
+    """Return whether the previous status says that the members are stopping, or have stopped."""
     reason = previous_condition(seen, Hibernated.name).get("reason")
     return reason in (Hibernated.HIBERNATING.name, Hibernated.HIBERNATED.name)
 
