@@ -78,6 +78,18 @@ class Policed(Kubernetes):
             return Admission(pod.revision, pod.memory_limit_bytes)
         return before if isinstance(before, Admission) and before.revision == pod.revision else NO_ADMISSION
 
+    def _create_claim(self, manifest: Mapping[str, Any]) -> None:
+        """A new claim waits for its first Pod, as with the binding mode WaitForFirstConsumer."""
+        name = manifest["metadata"]["name"]
+        if name not in self.volumes:
+            super()._create_claim(manifest)
+            self._set_phase(name, "Pending")
+
+    def _set_phase(self, name: str, phase: str) -> None:
+        if name in self.volumes:
+            claim, disk = self.volumes[name]
+            self.volumes[name] = (replace(claim, phase=phase), disk)
+
     def _create_pod(self, manifest: Mapping[str, Any]) -> None:
         name, shard = manifest["metadata"]["name"], int(manifest["metadata"]["labels"][names.LABEL_SHARD])
         if self.is_full():
@@ -88,6 +100,7 @@ class Policed(Kubernetes):
             self.releases[name] = int(manifest["metadata"]["labels"].get("release", 0))
             self.sets_limit[name] = pod_of(manifest, 0, 0.0).memory_limit_bytes is not None
             super()._create_pod(self._with_defaults(manifest))
+            self._set_phase(self.pods[name].pod.claim, "Bound")
             self.on_operator_creation(self.pods[name])
 
     def is_full(self) -> bool:
