@@ -130,6 +130,8 @@ class WitnessLease:
             )
             if is_new and not self.topology.running_witnesses():
                 self._needed_ms = now_ms
+            if node.is_exit_doubted:  # The operator may have promoted another node since the last answer.
+                node.answered_ms = 0
             node.exited_ms = node.exit_covers_until_ms = 0
             node.is_exit_doubted = False
             self._cover_clients()
