@@ -23,6 +23,7 @@ from redoubt.resp.replies import ErrorReply, Push, Reply, encode_command
 from redoubt_operator.act.server_steps import close_slot, command_of, finish_slot, tolerated_errors
 from redoubt_operator.model import actions as do
 from redoubt_operator.model.actions import Action
+from redoubt_operator.model.lanes import Lane, lane_of
 from redoubt_operator.model.names import restore_pod_name
 from redoubt_operator.model.observation import NOT_QUERIED, ClusterMeta, Member, Observation, Pod, Unknown
 from redoubt_operator.model.sites import SiteSecrets
@@ -162,9 +163,9 @@ class OperatorModel:
             may_write = self.has_api and self.can_write_status and self.kubernetes.status is seen.status
             if wanted.status is not None and may_write:
                 self.kubernetes.status = wanted.status
-            lanes: dict[int | None, list[Action]] = {}
+            lanes: dict[Lane, list[Action]] = {}
             for action in wanted.actions:
-                lanes.setdefault(action.shard, []).append(action)
+                lanes.setdefault(lane_of(action), []).append(action)
             running = [self._spawn(self._run_lane(lane)) for lane in lanes.values()]
             while not all(running):
                 yield POLL_MS
