@@ -11,6 +11,7 @@ from redoubt_operator.model import names
 from redoubt_operator.model.actions import Action, DeleteClaim, DeletePod, PatchClaim
 from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.timestamps import rfc3339
+from redoubt_operator.plan.copies.ledger import has_unrecorded_loss
 from redoubt_operator.plan.copies.normal_loss import normal_writes
 from redoubt_operator.plan.core.conditions import CACHE_POLICIES
 from redoubt_operator.plan.core.containment import contained_stores, diverged_files, is_redundant
@@ -33,6 +34,8 @@ def guard(spec: ClusterSpec, view: ClusterView, now_s: float, action: Action) ->
         is_blank = any(one.name == action.claim and one.is_blank for one in shard.claims)
         return action if is_blank or is_redundant(shard, action.claim) else _retirement(shard, action, now_s)
     server = next(one for one in shard.servers if one.pod.uid == action.uid)
+    if has_unrecorded_loss(view, server):
+        return None  # Only this process knows of the loss, and this reconcile may fail to write the status.
     return _objection(spec, view, shard, server) or action
 
 

@@ -80,8 +80,6 @@ def record_data_loss(shard: Shard, draft: Draft) -> None:
 
 def record_discarded_writes(view: ClusterView, draft: Draft) -> None:
     """Report each loss that the ledger proves, or that a member has noticed."""
-    rows = view.seen.status.get("shards") or ()
-    reported = {one.get("pod"): one.get("discardedAt") for row in rows for one in row.get("members") or ()}
     for shard in view.shards:
         status, write = master_status(shard), shard.ledger.get("unreplicated")
         is_known = shard.loss_recorded or shard.index in draft.losses
@@ -94,8 +92,16 @@ def record_discarded_writes(view: ClusterView, draft: Draft) -> None:
         ):
             draft.discards.append((shard.index, _describe_loss(shard, status, write)))
         for server in shard.servers:
-            if server.status and discarded_at(server) not in ("", reported.get(server.pod.name)):
+            if server.status and has_unrecorded_loss(view, server):
                 draft.discards.append((shard.index, _describe_discard(shard, server.pod.name, server.status)))
+
+
+def has_unrecorded_loss(view: ClusterView, server: Server) -> bool:
+    """Return whether a member reports lost writes that the stored status lacks."""
+    noticed = discarded_at(server)
+    rows = view.seen.status.get("shards") or ()
+    members = (one for row in rows for one in row.get("members") or () if one.get("pod") == server.pod.name)
+    return bool(noticed) and all(one.get("discardedAt") != noticed for one in members)
 
 
 def discarded_at(server: Server) -> str:
