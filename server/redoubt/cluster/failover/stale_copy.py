@@ -34,7 +34,9 @@ def note_offset(master: ClusterNode, message: Message, now_ms: int) -> None:
     if master.returned_ms or master.served_epoch != message.config_epoch:
         master.served_offsets.clear()
     master.returned_ms, master.served_epoch = 0, message.config_epoch
-    master.served_offsets.note(message.offset, now_ms)
+    # After a partition, TCP delivers old messages first. They prove nothing while a PING is long overdue.
+    known_ms = min(now_ms, master.ping_sent_ms + BEHIND_MS_MAX) if master.ping_sent_ms else now_ms
+    master.served_offsets.note(message.offset, max(known_ms, master.served_offsets.last_ms))
 
 
 def revive_link(state: ServerState, master: ClusterNode) -> None:
