@@ -166,7 +166,8 @@ class Judge(World):
             return  # The server has no peers and no data, so it is not a member yet.
         assert not host.server.is_serving, f"no-master-restarted-before-switchover: {action.because}"
         is_shard_down = self.master(host.pod.shard or 0) is None
-        if is_shard_down and host.server.phase is not Phase.ASSIGNED and host.pod.claim:
+        is_idle = host.server.phase is not Phase.ASSIGNED or not (host.server.leads or host.server.synced)
+        if is_shard_down and is_idle and host.pod.claim:
             return  # The server has served nothing since it loaded its volume.
         others = [one for one in self.shard(host.pod.shard or 0) if one is not host]
         staying = [

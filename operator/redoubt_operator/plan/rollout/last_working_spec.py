@@ -16,7 +16,7 @@ from dataclasses import replace
 from typing import Any, Final
 
 from redoubt_operator.model.blockers import BlockerReason
-from redoubt_operator.model.member_status import Phase
+from redoubt_operator.model.member_status import Phase, Role
 from redoubt_operator.model.timestamps import rfc3339, seconds
 from redoubt_operator.plan.core.draft import WAITING_S, Blocker, Draft, pod_deletion
 from redoubt_operator.plan.core.messages import sentences
@@ -96,9 +96,8 @@ def pause_update(view: ClusterView, draft: Draft) -> None:
 def make_room_for_volumes(view: ClusterView, shard: Shard, draft: Draft) -> None:
     """Restart a waiting member of a shard that lacks a master because the Pod for a volume is refused.
 
-    Members with another template may use up the quota, and no rolling update runs without a master. They have
-    no role yet, so their volumes have all their data. Call this before creating Pods, whose refusal ends the
-    lane.
+    Members with another template may use up the quota, and no rolling update runs without a master. An idle
+    member has all its data on its volume. Call this before creating Pods, whose refusal ends the lane.
     """
     fallback = view.fallback_for(shard.index)
     is_refused = any(one.shard == shard.index for one in view.seen.api_refusals)
@@ -106,10 +105,17 @@ def make_room_for_volumes(view: ClusterView, shard: Shard, draft: Draft) -> None
     if shard.master is not None or shard.unseen or not shard.unmounted or not is_refused or is_retrying:
         return
     wanted = view.revision if fallback is None else fallback.revision
-    waiting = (one for one in shard.staying if one.status and one.status.phase is not Phase.ASSIGNED)
-    if victim := next((one for one in waiting if one.pod.revision != wanted), None):
-        because = f"Deleted Pod {victim.pod.name}, which has no role, to make room for the other members."
+    if victim := next((one for one in shard.staying if one.pod.revision != wanted and _is_idle(one)), None):
+        because = f"Deleted Pod {victim.pod.name}, which serves nothing, to make room for the other members."
         draft.do(pod_deletion(victim, because), WAITING_S)
+
+
+def _is_idle(server: Server) -> bool:
+    """Return whether a member waits for its role, or is a restarted replica that has not synced."""
+    status = server.status
+    if status is None:
+        return False
+    return status.phase is not Phase.ASSIGNED or (status.role is Role.REPLICA and not status.synced)
 
 
 def _pause(view: ClusterView, failing: Mapping[str, str], now_s: float) -> Mapping[str, Any] | None:

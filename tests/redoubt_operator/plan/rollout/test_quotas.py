@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 
 from redoubt_operator.model.actions import CreatePod, ResizePod
+from redoubt_operator.model.member_status import Phase, Role
 from redoubt_operator.model.observation import ApiRefusal
 from redoubt_operator.resource.quantity import bytes_of
 from testbed.data_plane.model import Refusal
@@ -50,6 +51,17 @@ class Limited(Judge):
     def _set_phase(self, name, phase):
         claim, disk = self.volumes[name]
         self.volumes[name] = replace(claim, phase=phase), disk
+
+    def _start(self, host):
+        """As with real servers, a former replica is a replica again at once, but has not synced."""
+        super()._start(host)
+        if (
+            host.server
+            and host.server.data_epoch
+            and host.server.phase is Phase.AWAITING
+            and not self.master(0)
+        ):
+            host.server.phase, host.server.role, host.server.synced = Phase.ASSIGNED, Role.REPLICA, False
 
     def run(self, steps=25):
         for _ in range(steps):
