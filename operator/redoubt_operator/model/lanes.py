@@ -3,6 +3,7 @@
 The actions of one lane run in order, and the first failure ends that lane for the reconcile.
 Lanes are independent. A shard has one lane for its objects and one for its servers, so neither a broken shard
 nor a Pod that a quota refuses can block a failover. Each server has another lane for its passwords and users.
+Each Pod has a lane for its labels.
 """
 
 from typing import Final, Literal, TypeAlias

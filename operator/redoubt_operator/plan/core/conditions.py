@@ -108,7 +108,7 @@ def slots_available(view: ClusterView) -> int:
 
 
 def slots_in_doubt(view: ClusterView) -> int:
-    """Count the slots that a master has granted to a target which cannot say whether it took them."""
+    """Count the slots that a master has granted to a target which cannot confirm that it took them."""
     answering = {one.master.node_id for one in view.shards if one.master and one.has_proven_master}
     return sum(
         len(one)
