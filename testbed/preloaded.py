@@ -8,6 +8,7 @@ Use `testbed.processes` or `subprocess` instead to test start-up, memory use or 
 
 from __future__ import annotations
 
+import faulthandler
 import multiprocessing
 import os
 import shutil
@@ -31,6 +32,9 @@ SERVER: Final = "redoubt.main"
 CLI: Final = "redoubt.cli"
 BACKUP: Final = "redoubt.backup.program"
 FOLLOW: Final = "redoubt.follow.program"
+
+DUMP_STACKS: Final = signal.SIGUSR2
+"""A preloaded program prints its stacks at this signal, and then exits."""
 
 _CONTEXT: Final = multiprocessing.get_context("forkserver")
 _CONTEXT.set_forkserver_preload([SERVER, "redoubt.cli.program", BACKUP, FOLLOW, __name__])
@@ -73,11 +77,18 @@ class Program:
         return self.returncode
 
     def wait(self, timeout: float = WAIT_S_MAX) -> int:
-        """Return the exit code. After the timeout, kill the program and raise TimeoutExpired."""
+        """Return the exit code. After the timeout, kill the program and raise TimeoutExpired.
+
+        The exception's note has the program's standard error, which ends with the stack of each thread.
+        """
         self._process.join(timeout)
         if self.returncode is None:
+            self.send_signal(DUMP_STACKS)
+            self._process.join(timeout)
             self.kill()
-            raise subprocess.TimeoutExpired(self.args, timeout, *self.output())
+            error = subprocess.TimeoutExpired(self.args, timeout, *self.output())
+            error.add_note(str(error.stderr))
+            raise error
         return self.returncode
 
     def output(self) -> tuple[str, str]:
@@ -134,6 +145,7 @@ def _main(args: list[str], variables: dict[str, str], paths: list[Path], leads_g
     sys.stdout, sys.stderr = (os.fdopen(number, "w", buffering=1, closefd=False) for number in (1, 2))
     # The test run itself may ignore SIGINT, as a background job does.
     signal.signal(signal.SIGINT, signal.default_int_handler)
+    faulthandler.register(DUMP_STACKS, chain=True)
     os.environ.clear()
     os.environ.update(variables)
     time.tzset()

@@ -48,6 +48,7 @@ from redoubt.toolkit.transfer.formatting import size_text, time_text
 from redoubt.toolkit.transfer.login_options import login_of
 from redoubt.toolkit.transfer.monitoring import report, report_error, serve_progress
 from redoubt.toolkit.transfer.progress import Progress
+from redoubt.toolkit.transfer.stop_signals import set_on_signals
 
 Outcome = tuple[dict[str, Any], str]  # The JSON result and the text result.
 
@@ -167,14 +168,8 @@ def _archive(args: argparse.Namespace, environment: Mapping[str, str]) -> Outcom
         args.owner,
     )
     archiver = Archiver(_store(args, environment), settings, create.log)
-
-    def stop(number: int, frame: object) -> None:
-        archiver.stopped.set()
-        # The last upload can wait for a failing store. A second signal ends the process, which is safe.
-        signal.signal(number, signal.SIG_DFL)
-
-    for number in (signal.SIGTERM, signal.SIGINT):
-        signal.signal(number, stop)
+    # The last upload can wait for a failing store. A second signal ends the process, which is safe.
+    set_on_signals(archiver.stopped, (signal.SIGTERM, signal.SIGINT), repeat_kills=True)
     serve_progress(archiver.status, args)
     name, until_ms = archiver.run()
     return {"name": name, "source": settings.source, "archivedUntil": time_text(until_ms)}, ""

@@ -38,6 +38,7 @@ from redoubt.toolkit.transfer.login_options import add_login, login_of
 from redoubt.toolkit.transfer.monitoring import add_monitoring, report, report_error, serve_progress
 from redoubt.toolkit.transfer.option_aliases import add_renamed
 from redoubt.toolkit.transfer.source import SourceTopology
+from redoubt.toolkit.transfer.stop_signals import set_on_signals
 from redoubt.version import REDOUBT_VERSION
 
 SWITCH_S: Final = 0.0005
@@ -188,10 +189,10 @@ def _await_outcome(
 
 
 def _on_signals(event: threading.Event) -> None:
-    for number in (signal.SIGINT, signal.SIGTERM):
-        signal.signal(number, lambda *_: event.set())
+    numbers = [signal.SIGINT, signal.SIGTERM]
     if signal.getsignal(signal.SIGHUP) is not signal.SIG_IGN:  # Respect nohup.
-        signal.signal(signal.SIGHUP, lambda *_: event.set())
+        numbers.append(signal.SIGHUP)
+    set_on_signals(event, numbers)
 
 
 def cutover_text(target: str, outcome: Mapping[str, Any]) -> str:
