@@ -255,8 +255,8 @@ def _run_rules(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: float)
         if not (draft.is_busy(shard.index) or shard.is_empty or has_unproven_master(spec, view, shard)):
             remove_surplus_member(spec, view, shard, draft)
     differences = (*reconcile_live_config(spec, view, draft, now_s), *reconcile_tls_phase(spec, view, draft))
+    leave_small_masters(spec, view, draft)  # A resize that a quota refuses would keep the shard busy.
     resize_pods_in_place(spec, view, draft, now_s)
-    leave_small_masters(spec, view, draft)
     replace_outdated_pods(spec, view, draft, now_s)
     report_small_members(spec, view, draft)
     spread_masters(spec, view, draft, now_s)

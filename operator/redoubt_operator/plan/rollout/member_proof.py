@@ -83,17 +83,25 @@ def memory_flaw(spec: ClusterSpec, view: ClusterView, member: Server) -> Flaw | 
 def overflow(spec: ClusterSpec, view: ClusterView, member: Server) -> Flaw | None:
     """Return the flaw of a member that was admitted with far less memory than its shard's data takes.
 
-    After a drain, no larger member may be left to compare with. A shard that has merely filled up has no
-    such flaw, because writes stop at the limit.
+    After a drain, no larger member may be left to compare with.
     """
-    shard, limit = view.shards[member.shard], member.pod.memory_limit_bytes
-    if shard.master is None or limit is None or member.pod.name not in view.pods_admitted_small:
+    if member.pod.name not in view.pods_admitted_small:
         return None
-    room = room_bytes(spec, limit)
-    is_far_less = room < min(data_bytes(shard.master) * SHARE_MAX, room_bytes(spec, None))
-    if not is_far_less or not lacks_room(spec, shard, limit):
+    shortage = outgrown(spec, view.shards[member.shard], member)
+    return shortage and _of_admitted_pod(shortage, member)
+
+
+def outgrown(spec: ClusterSpec, shard: Shard, member: Server) -> Flaw | None:
+    """Return the flaw of a member that has far less room than its shard's data takes.
+
+    Only a larger master can have accepted that data, for example after a quota stopped a resize halfway.
+    A shard that has merely filled up has no such flaw, because writes stop at the limit.
+    """
+    limit = member.pod.memory_limit_bytes
+    if shard.master is None or limit is None or not lacks_room(spec, shard, limit):
         return None
-    return _of_admitted_pod(_shortage(spec, shard.master, limit), member)
+    is_far_less = room_bytes(spec, limit) < min(data_bytes(shard.master) * SHARE_MAX, room_bytes(spec, None))
+    return _shortage(spec, shard.master, limit) if is_far_less else None
 
 
 def memory_shortage(spec: ClusterSpec, shard: Shard, limit: int | None) -> Flaw | None:

@@ -31,6 +31,7 @@ from redoubt_operator.plan.rollout.member_proof import (
     lacks_room,
     memory_flaw,
     memory_shortage,
+    outgrown,
     overflow,
 )
 from redoubt_operator.plan.rollout.rolling_update import replacement_of
@@ -85,12 +86,12 @@ def with_irreplaceable_members(spec: ClusterSpec, view: ClusterView, draft: Draf
 
 
 def leave_small_masters(spec: ClusterSpec, view: ClusterView, draft: Draft) -> None:
-    """Switch over from each master that fails the proof to a replica that passes."""
+    """Switch over from each master that fails the proof, or that its data has outgrown, to an able replica."""
     for shard in view.shards:
         master = shard.master
         if master is None or draft.is_busy(shard.index) or view.is_moving(shard.index):
             continue
-        if not (flaw := memory_flaw(spec, view, master)):
+        if not (flaw := memory_flaw(spec, view, master) or outgrown(spec, shard, master)):
             continue
         able = (one for one in caught_up_replicas(shard, is_urgent=True) if _can_lead(spec, view, shard, one))
         if candidate := best_candidate(view, able):
@@ -133,4 +134,5 @@ def _is_admitted_small(spec: ClusterSpec, view: ClusterView, server: Server, now
 def _can_lead(spec: ClusterSpec, view: ClusterView, shard: Shard, replica: Server) -> bool:
     """Leave out the replicas from which another rule would take the role again."""
     is_shunned = replica.may_be_sick or replica.refuses_writes_for_disk or is_on_cordoned_node(view, replica)
-    return not is_shunned and not flaw_of(spec, view, shard, replica) and is_known_to_masters(view, replica)
+    flaw = flaw_of(spec, view, shard, replica) or outgrown(spec, shard, replica)
+    return not is_shunned and not flaw and is_known_to_masters(view, replica)

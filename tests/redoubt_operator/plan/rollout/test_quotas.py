@@ -4,9 +4,9 @@ from dataclasses import replace
 
 import pytest
 
-from redoubt_operator.model.actions import CreatePod, ResizePod
+from redoubt_operator.model.actions import CreatePod, Handover, ResizePod
 from redoubt_operator.model.member_status import Phase, Role
-from redoubt_operator.model.observation import ApiRefusal
+from redoubt_operator.model.observation import ApiRefusal, Unknown
 from redoubt_operator.resource.quantity import bytes_of
 from testbed.data_plane.model import Refusal
 from tests.redoubt_operator.judge import Judge, keys_of
@@ -19,11 +19,17 @@ class Limited(Judge):
     """A world with a quota on memory limits, whose claims are bound when their first Pod exists."""
 
     def __init__(self, quota_mib):
-        self.quota_bytes, self.admitted = quota_mib << 20, {}
+        self.quota_bytes, self.admitted, self.data_mib = quota_mib << 20, {}, 1
         super().__init__({**BASE, "storage": {"size": "1Gi"}})
         self.converge()
         self.write(100)
         self.converge()
+
+    def _member(self, host, told_names, users):
+        member = super()._member(host, told_names, users)
+        if isinstance(member.status, Unknown):
+            return member
+        return replace(member, status=replace(member.status, dataset_bytes=self.data_mib << 20))
 
     def _ask_api(self, action):
         if isinstance(action, CreatePod):
@@ -94,3 +100,14 @@ def test_the_master_grows_only_after_its_replicas(room):
     world.run()
     limits = [host.pod.memory_limit_bytes >> 20 for host in world.hosts.values()]
     assert (limits.count(384), world.master(0).pod.memory_limit_bytes >> 20) == (room, 256)
+
+
+@pytest.mark.parametrize(("data_mib", "handovers"), [(100, 0), (154, 0), (200, 1)])  # 256Mi leaves 153.6 MiB.
+def test_a_small_member_does_not_stay_the_master_of_data_that_a_resized_master_accepted(data_mib, handovers):
+    world = Limited(3 * 256 + 128)
+    world.edit(**CHANGES["memory"])
+    world.run()
+    world.data_mib = data_mib
+    world.run()
+    assert sum(isinstance(one, Handover) for one in world.log) == handovers
+    assert world.master(0).pod.memory_limit_bytes >> 20 == (384 if handovers else 256)
