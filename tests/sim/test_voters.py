@@ -183,6 +183,26 @@ def test_a_forgotten_voter_ends_the_list_everywhere_and_at_the_master_last(seed:
     assert shards.write_at(master, 0)
 
 
+@pytest.mark.parametrize("missed_version", [2, 6])
+@pytest.mark.parametrize("seed", SEEDS)
+def test_a_member_that_missed_the_end_of_its_list_can_win_in_cluster_mode(seed: int, missed_version) -> None:
+    shards = begin(seed, replicas=3)
+    master, (away, *others) = shards.master_of(0), shards.replicas_of(0)
+    shards.world.kill(away)
+    for address in (*others, master):
+        shards.must(address, "REDOUBT", "VOTERS", missed_version, 1)
+    shards.world.hosts[away].config["cluster-protocol"] = "yes"
+    for address in (master, *others):
+        shards.world.cut(away, address)
+    shards.world.start(away)
+    shards.world.run(500)
+    shards.world.heal()
+    shards.wait_healthy()
+    shards.must(away, "CLUSTER", "FAILOVER")
+    shards.world.run_until(lambda: shards.is_serving_master(away), 3_000, "the switchover")
+    assert shards.lost() == []
+
+
 def test_orders_about_voters_from_the_past_are_refused() -> None:
     shards = begin(0)
     master = shards.master_of(0)

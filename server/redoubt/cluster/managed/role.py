@@ -186,7 +186,7 @@ class ManagedRole:
         if self.is_managed:
             self._remember_history()
             self._track_unsaved_writes()
-        if self.topology.voter_ids and self._is_voter_forgotten():
+        if self.topology.voter_ids and self._is_list_obsolete():
             self._end_voters()
         if self.switchovers:
             self.switchovers = [each for each in self.switchovers if each.tick(now_ms)]
@@ -291,8 +291,13 @@ class ManagedRole:
         self.file.mark(is_urgent=True)
         return OK
 
-    def _is_voter_forgotten(self) -> bool:
-        return any(node_id not in self.topology.nodes for node_id in self.topology.voter_ids)
+    def _is_list_obsolete(self) -> bool:
+        """Return whether a voter is forgotten, or this node has missed a change to cluster mode.
+
+        Cluster mode refuses REDOUBT VOTERS, so the operator cannot clear the list of such a node.
+        """
+        is_forgotten = any(node_id not in self.topology.nodes for node_id in self.topology.voter_ids)
+        return is_forgotten or self.state.config.is_cluster_mode
 
     def _end_voters(self) -> None:
         """Clear the voter list. The master goes last, or the other voters could elect a second master."""
