@@ -86,7 +86,7 @@ def with_irreplaceable_members(spec: ClusterSpec, view: ClusterView, draft: Draf
 
 
 def leave_small_masters(spec: ClusterSpec, view: ClusterView, draft: Draft) -> None:
-    """Switch over from each master that fails the proof, or that its data has outgrown, to an able replica."""
+    """Switch over to an able replica from each master that fails the proof or is outgrown by its data."""
     for shard in view.shards:
         master = shard.master
         if master is None or draft.is_busy(shard.index) or view.is_moving(shard.index):
