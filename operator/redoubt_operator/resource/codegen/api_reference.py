@@ -1,8 +1,8 @@
 """Render docs/reference/api.md, api-backups.md and api-users.md from the CRDs.
 
 A test compares the pages with this output, so every new field appears in the reference. Each top-level object
-gets a section. A store and a backup template appear in several places and are documented once. The Default
-column comes from the last sentence of a description, because the CRDs have no defaults.
+gets a section. A store, a backup template and a Pod template appear in several places and are documented
+once. The Default column comes from the last sentence of a description, because the CRDs have no defaults.
 """
 
 import re
@@ -114,6 +114,7 @@ LIMITS: Final = {
     "maxItems": "Maximum items: {}.",
     "maxProperties": "Maximum entries: {}.",
 }
+JOB_TEMPLATE: Final = "jobPodTemplate"
 WIDTH: Final = 110
 
 
@@ -173,7 +174,9 @@ def _sections(schema: Schema, *, is_spec: bool) -> list[str]:
     overview, sections = [], []
     for name, field in schema["properties"].items():
         cells = _cells(name, name, field, schema)
-        if rows := list(_subrows(name, field)):
+        if name == JOB_TEMPLATE:
+            cells[1] = _pod_template_type(field, schema["properties"]["podTemplate"])
+        elif rows := list(_subrows(name, field)):
             title = name if is_spec else f"{name} status"
             cells[0] = f"[{cells[0]}](#{title.lower().replace(' ', '-')})"
             guide = [f"See {GUIDES[name]}.\n"] if is_spec and name in GUIDES else []
@@ -220,6 +223,12 @@ def _shared_type(name: str, field: Schema) -> str:
     return "[RedoubtBackup spec](#redoubtbackup-spec)" if "clusterName" in properties else ""
 
 
+def _pod_template_type(field: Schema, pod_template: Schema) -> str:
+    """Return the type of a field that has the same subfields as `podTemplate`."""
+    assert list(_rows("", field)) == list(_rows("", pod_template)), "document the differences"
+    return "Like [`podTemplate`](#podtemplate)"
+
+
 def _type(field: Schema) -> str:
     if field.get("type") == "array":
         return f"list of {_type(field['items'])}"
@@ -256,13 +265,13 @@ def _objects(path: str, schema: Schema) -> Iterator[tuple[str, Schema]]:
 
 
 def _rules(path: str, schema: Schema) -> list[str]:
-    """Return the CEL messages, except those about quantities, reserved directives and deprecated names."""
-    return [
-        f"- `{where}`: {rule['message']}."
-        for where, field in _objects(path, schema)
-        for rule in field.get("x-kubernetes-validations", ())
-        if not rule["message"].endswith((MANAGED, quantity.SYNTAX)) and "deprecated" not in rule["message"]
-    ]
+    """Return each CEL message once, except those about quantities, reserved directives and old names."""
+    places: dict[str, list[str]] = {}
+    for where, field in _objects(path, schema):
+        for message in (rule["message"] for rule in field.get("x-kubernetes-validations", ())):
+            if not message.endswith((MANAGED, quantity.SYNTAX)) and "deprecated" not in message:
+                places.setdefault(message, []).append(where)
+    return [f"- {_listed(paths)}: {message}." for message, paths in places.items()]
 
 
 def _deprecated(path: str, schema: Schema) -> list[str]:
