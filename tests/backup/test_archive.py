@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import resource
 import signal
 import subprocess
 import sys
@@ -421,6 +422,19 @@ def test_a_full_spool_disk_is_not_blamed_on_the_source(store):
             timeout=WAIT_S_MAX,
         )
     assert done.returncode == 1 and "SpoolFull: " in done.stderr and "TMPDIR" in done.stderr
+
+
+@pytest.mark.parametrize("is_freed", [False, True])
+def test_a_stop_fails_while_a_full_spool_keeps_writes_from_the_archive(store, is_freed):
+    with server_process("--bind", HOST) as source, archiving(store, address(source), *OFTEN) as archiver:
+        limits = resource.prlimit(archiver.process.pid, resource.RLIMIT_FSIZE)
+        resource.prlimit(archiver.process.pid, resource.RLIMIT_FSIZE, (100_000, limits[1]))
+        ask(source, "SET", "large", os.urandom(200_000))
+        until(lambda: b"sync_partial_ok:0" not in ask(source, "INFO", "stats"), "a second attempt")
+        if is_freed:
+            resource.prlimit(archiver.process.pid, resource.RLIMIT_FSIZE, limits)
+            reached(store)
+        assert (archiver.stop(), "SpoolFull: " in archiver.log()) == (int(not is_freed), not is_freed)
 
 
 def test_verify_counts_hashes_whose_last_field_has_expired(store):

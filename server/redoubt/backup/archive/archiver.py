@@ -82,7 +82,7 @@ class Archiver:
                 self._record(writer)
         error = next((one.error for one in writers if one.error is not None), self._error)
         is_flushed = any(one.has_advanced and one.error is None for one in writers)
-        if not self._last_name or (error is not None and not is_flushed and _is_of_store(error)):
+        if not self._last_name or (error is not None and not is_flushed and _drops_writes(error)):
             raise error or TransferError(Reason.SOURCE_UNAVAILABLE, "stopped before the first checkpoint")
         until_ms = self._until_ms
         self._log_line(f"Timeline {self._last_name} is recoverable until {precise_time_text(until_ms)}")
@@ -253,5 +253,6 @@ class Archiver:
         return warnings[0] if warnings else ""
 
 
-def _is_of_store(error: TransferError) -> bool:
-    return error.reason.startswith("Store")
+def _drops_writes(error: TransferError) -> bool:
+    """Return whether the source has sent writes that a stop leaves out of the archive."""
+    return error.reason.startswith("Store") or error.reason is Reason.SPOOL_FULL

@@ -136,6 +136,11 @@ class ShardReader:
         return self.link.needs_full_sync or self.error is not None
 
     @property
+    def spool_error(self) -> TransferError | None:
+        """The error of the local disk, if sampled writes have not arrived because of that error."""
+        return self.link.failure if self._pending else None
+
+    @property
     def arrived(self) -> int:
         """The offset up to which the stream has arrived."""
         return self.link.writes.end if self._position is None else self._position.offset

@@ -192,6 +192,8 @@ class TimelineWriter:
             if error := error or next(map(_broken_stream, remaining), None):
                 raise error
             if is_last:
+                if error := next(filter(None, (shard.reader.spool_error for shard in shards)), None):
+                    raise error
                 return
 
     def _commit_all(self, shards: list[Shard]) -> bool:
