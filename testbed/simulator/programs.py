@@ -67,7 +67,10 @@ class Program:
 
     def terminate(self) -> None:
         """Send SIGTERM."""
-        self.handlers.get(signal.SIGTERM, self.kill)()
+        if handler := self.handlers.get(signal.SIGTERM):
+            handler(signal.SIGTERM, None)
+        else:
+            self.kill()
         self.world.after(0, self.advance)
 
     def kill(self) -> None:
@@ -137,6 +140,7 @@ def programs_in(world: World) -> Iterator[None]:
         ("time", time, ProgramClock(world)),
         ("threading", threading, threads),
         ("signal", signal, signals),
+        ("SimpleQueue", SimpleQueue, Queue),
         ("ThreadPoolExecutor", ThreadPoolExecutor, InlineExecutor),
     )
     calls = (
@@ -197,7 +201,7 @@ class ProgramSocket(Socket):
         return len(data)
 
 
-# The classes of the module `threading`.
+# The classes of the modules `threading` and `queue`.
 
 
 class Thread:
@@ -254,3 +258,15 @@ class Condition(Lock):
         self.__exit__()
         self._notified.wait(timeout_s)
         self.__enter__()
+
+
+class Queue:
+    def __init__(self) -> None:
+        self._items: list[object] = []
+
+    def put(self, item: object) -> None:
+        self._items.append(item)
+
+    def get(self) -> object:
+        _running.program.wait(lambda: bool(self._items))
+        return self._items.pop(0)
