@@ -103,9 +103,16 @@ class Promises:
         for write in reversed(journal.acknowledged):
             if write.acknowledged_ms < since_ms:
                 break
-            if write.is_via_service if is_via_service else self.world.are_linked(CONTROL_PLANE, write.member):
+            if write.is_via_service if is_via_service else self._has_clients(write.member):
                 return self.world.now_ms - write.acknowledged_ms
         return self.world.now_ms - since_ms
+
+    def _has_clients(self, member: str) -> bool:
+        """Return whether a machine outside the faults reaches a member, as after a cut of only the API."""
+        if self.world.are_linked(CONTROL_PLANE, member):
+            return True
+        faulty = {machine for one in self.disturbances.active() for machine in one.machines}
+        return any(self.world.are_linked(one, member) for one in set(self.cluster.machines()) - faulty)
 
     # Writes continue.
 
