@@ -30,6 +30,15 @@ class DryRuns:
         self.admission: Admission | Unknown | None = None
         self._answer: Admission | None = None  # The latest that came from a dry run.
         self._asked_at_s = -math.inf
+        self._pod: Manifest | None = None
+
+    async def repeat(self, kube: Kube, now_s: float) -> None:
+        """Ask again before the first plan of a new spec.
+
+        A pipeline acts on the first verdict, and its release may also have corrected the LimitRange.
+        """
+        self._asked_at_s = -math.inf
+        await self.refresh(kube, self._pod, now_s)
 
     async def refresh(self, kube: Kube, pod: Manifest | None, now_s: float) -> None:
         """Submit the Pod of `Plan.dry_run`, or forget the answer if the plan has no such Pod.
@@ -37,6 +46,7 @@ class DryRuns:
         A full quota refuses the dry run, so the default of a LimitRange then stands in for the answer.
         Without one, an answer for the same revision stays, because the replacement may have filled the quota.
         """
+        self._pod = pod
         if pod is None:
             self.admission, self._asked_at_s = None, -math.inf
             return

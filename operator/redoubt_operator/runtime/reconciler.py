@@ -229,6 +229,7 @@ class Reconciler:
         if projection.has_new_spec(manifest):
             # A key written to another database just before the edit must block the topology change.
             await self._monitor.catch_up(key, must_be_new=projection.has_new_topology(manifest))
+            await cluster.dry_runs.repeat(self._kube, time.monotonic())
         observed = await self._observer.observe(manifest, spec, cluster.token.value(), cluster.masters())
         if adopted := await adopt_orphans(self._kube, observed.seen):
             event = RecordEvent("Normal", "Adopted", f"Adopted the ownerless {named('object', adopted)}.")

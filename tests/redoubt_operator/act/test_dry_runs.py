@@ -51,3 +51,12 @@ def test_the_current_limit_range_answers_under_a_full_quota():
         run(dry_runs.refresh(api, POD, number * INTERVAL_S))
         answers.append(dry_runs.admission)
     assert answers == [Admission("abc", 1024), Admission("abc", 2048), NO_ADMISSION]
+
+
+def test_a_new_spec_repeats_only_a_dry_run_that_the_last_plan_needed():
+    api, dry_runs, answers = Api("1Ki", "2Ki"), DryRuns(), []
+    for pod in (POD, None):
+        run(dry_runs.refresh(api, pod, 0))
+        run(dry_runs.repeat(api, 1))
+        answers.append(dry_runs.admission)
+    assert answers == [Admission("abc", 2048), None]

@@ -56,6 +56,7 @@ class Leader(OperatorModel):
         self.origin = UNRECORDED  # Recorded only if the spec may change.
         self._api_refusals: list[ApiRefusal] = []
         self._admission: Admission | Unknown | None = None
+        self._dry_run: Mapping[str, Any] | None = None
         self.outdated_status: Mapping[str, Any] | None = None
         self._outages = Outages()
         self._has_acted = False
@@ -71,6 +72,8 @@ class Leader(OperatorModel):
         self._send_member_keys(seen)
         self._outages.update(seen, self.world.now_ms / 1000)
         refusals, self._api_refusals = tuple(self._api_refusals), []
+        if seen.status.get("observedGeneration") != seen.meta.generation:
+            self._repeat_dry_run()
         seen = replace(seen, api_refusals=refusals, admission=self._admission)
         return replace(seen, outages=self._outages.all(), status=self.outdated_status or seen.status)
 
@@ -88,8 +91,12 @@ class Leader(OperatorModel):
 
     def _plan(self, seen: Observation) -> do.Plan:
         wanted = plan(self.spec, seen, self.world.now_ms / 1000, self.origin)
-        self._admission = wanted.dry_run and self.kubernetes.dry_run(wanted.dry_run, self._admission)
+        self._dry_run = wanted.dry_run
+        self._repeat_dry_run()
         return wanted
+
+    def _repeat_dry_run(self) -> None:
+        self._admission = self._dry_run and self.kubernetes.dry_run(self._dry_run, self._admission)
 
     def _member(self, pod: Pod, questions: list[Question], now_s: float) -> Member:
         member = super()._member(pod, questions, now_s)
