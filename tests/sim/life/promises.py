@@ -22,6 +22,7 @@ from tests.sim.life.disturbances import NEVER, Disturbance, Disturbances, Effect
 from tests.sim.life.layout import Layout
 from tests.sim.life.model import Journal
 from tests.sim.life.script import Violation
+from tests.sim.life.small_pods import is_tiny
 from tests.sim.machines import CONTROL_PLANE
 
 # The longest pause of a switchover, with the timeout of a client that waits for the Service.
@@ -55,6 +56,8 @@ class Promises:
         load_ms = sum(one.step.number("takes") for one in causes if one.effect is Effect.LOAD)
         if self.layout.is_synchronous and load_ms > CONFIRMABLE_MS_MAX:
             return
+        if "answered OOM" in what and any(map(is_tiny, self.cluster.kubernetes.pods.values())):
+            return  # A server that the data once fitted has filled up. `small_pods.py` judges such Pods.
         if all(one.effect in (Effect.LOAD, Effect.CONTROL) or one.drift_percent for one in causes):
             raise Violation("no fault", what)
 

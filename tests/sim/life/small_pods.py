@@ -58,22 +58,22 @@ class SmallPods:
     def check_deletion(self, placed: Placed) -> None:
         """Check the operator's deletion of a member of a shard that stays."""
         is_lost = placed.pod.node in self.cluster.removed or placed.pod.node in self.cluster.cordoned
-        is_dispensable = _is_tiny(placed) or is_lost or _fails_at_start(placed) or self._is_spare(placed)
+        is_dispensable = is_tiny(placed) or is_lost or _fails_at_start(placed) or self._is_spare(placed)
         if self._is_foreseeable(placed) and not is_dispensable:
             message = f"the operator deletes Pod {placed.pod.name}, whose successor has no room for the data"
             raise Violation("replacement", message)
 
     def check_creation(self, placed: Placed) -> None:
         others = [one for one in self._staying(placed) if one is not placed]
-        is_needless = self._is_spare(placed) and not any(map(_is_tiny, others))
-        if self._is_foreseeable(placed) and _is_tiny(placed) and is_needless:
+        is_needless = self._is_spare(placed) and not any(map(is_tiny, others))
+        if self._is_foreseeable(placed) and is_tiny(placed) and is_needless:
             message = f"the operator adds Pod {placed.pod.name}, which has no room for the data"
             raise Violation("replacement", message)
 
     def _check_switchover(self, small: list[str]) -> None:
         row, pods = self.cluster.kubernetes.status.get("lastSwitchover", {}), self.cluster.kubernetes.pods
         master = pods.get(row.get("from", ""))
-        if row.get("result") == "Accepted" and row["to"] in small and master and not _is_tiny(master):
+        if row.get("result") == "Accepted" and row["to"] in small and master and not is_tiny(master):
             raise Violation("replacement", f"the operator accepts a switchover to the small Pod {row['to']}")
 
     def _is_lowered(self) -> bool:
@@ -84,7 +84,7 @@ class SmallPods:
         return is_visible and self._has_large_shard(placed)
 
     def _is_too_small(self, placed: Placed) -> bool:
-        return _is_tiny(placed) and not placed.pod.is_terminating and self._has_large_shard(placed)
+        return is_tiny(placed) and not placed.pod.is_terminating and self._has_large_shard(placed)
 
     def _has_large_shard(self, placed: Placed) -> bool:
         cluster, shard = self.cluster, placed.pod.shard or 0
@@ -105,5 +105,5 @@ def _fails_at_start(placed: Placed) -> bool:
     return is_short and placed.pod.container.reason == BACK_OFF
 
 
-def _is_tiny(placed: Placed) -> bool:
+def is_tiny(placed: Placed) -> bool:
     return placed.pod.memory_limit_bytes == TINY_BYTES
