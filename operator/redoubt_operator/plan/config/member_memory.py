@@ -30,6 +30,11 @@ def data_bytes(server: Server) -> int:
     return 0 if isinstance(server.sample, Unknown) else server.sample.used_memory_bytes
 
 
+def exceeds_by_far(size_bytes: int, room: float) -> bool:
+    """Return whether only a larger master can have accepted this much data. Writes stop at the limit."""
+    return room < size_bytes * SHARE_MAX
+
+
 def rounded_up(size: int) -> int:
     """Round to four significant bits, which keeps the status from changing with every write."""
     step_bytes = max(MIB, 1 << size.bit_length() >> 4)

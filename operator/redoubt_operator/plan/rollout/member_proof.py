@@ -15,6 +15,7 @@ from redoubt_operator.model.file_actions import SaveSnapshot
 from redoubt_operator.plan.config.member_memory import (
     SHARE_MAX,
     data_bytes,
+    exceeds_by_far,
     room_bytes,
     rounded_up,
     sufficient_limit_mib,
@@ -94,13 +95,13 @@ def overflow(spec: ClusterSpec, view: ClusterView, member: Server) -> Flaw | Non
 def outgrown(spec: ClusterSpec, shard: Shard, member: Server) -> Flaw | None:
     """Return the flaw of a member that has far less room than its shard's data takes.
 
-    Only a larger master can have accepted that data, for example after a quota stopped a resize halfway.
-    A shard that has merely filled up has no such flaw, because writes stop at the limit.
+    That happens if a quota stops a resize halfway. A shard that has merely filled up has no such flaw.
     """
     limit = member.pod.memory_limit_bytes
     if shard.master is None or limit is None or not lacks_room(spec, shard, limit):
         return None
-    is_far_less = room_bytes(spec, limit) < min(data_bytes(shard.master) * SHARE_MAX, room_bytes(spec, None))
+    room = room_bytes(spec, limit)
+    is_far_less = exceeds_by_far(data_bytes(shard.master), room) and room < room_bytes(spec, None)
     return _shortage(spec, shard.master, limit) if is_far_less else None
 
 

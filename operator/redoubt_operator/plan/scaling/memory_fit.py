@@ -15,7 +15,13 @@ from typing import Final
 from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.observation import Claim, Observation, Pod
 from redoubt_operator.plan.config import member_memory
-from redoubt_operator.plan.config.member_memory import SHARE_MAX, data_bytes, rounded_up, sufficient_limit_mib
+from redoubt_operator.plan.config.member_memory import (
+    SHARE_MAX,
+    data_bytes,
+    exceeds_by_far,
+    rounded_up,
+    sufficient_limit_mib,
+)
 from redoubt_operator.plan.core.conditions import CACHE_POLICIES
 from redoubt_operator.plan.core.draft import Blocker
 from redoubt_operator.plan.core.view import ClusterView, Server, Shard
@@ -84,7 +90,7 @@ def _objection(spec: ClusterSpec, view: ClusterView, fields: str) -> Blocker | N
         return None
     sizes = {one.index: max(map(data_bytes, _loaded(one))) for one in shards if _loaded(one)}
     merged_bytes = sum(sizes.values()) // spec.shards if spec.shards < len(shards) else 0
-    shrinking = [one for one in shards if _is_shrinking(one, room_bytes)]
+    shrinking = [one for one in shards if _is_shrinking(one, sizes.get(one.index, 0), room_bytes)]
     for shard in sorted(shrinking, key=lambda one: -sizes.get(one.index, 0)):
         needed_bytes = int(max(sizes.get(shard.index, 0), merged_bytes) / SHARE_MAX)
         if needed_bytes > room_bytes:
@@ -96,8 +102,13 @@ def _objection(spec: ClusterSpec, view: ClusterView, fields: str) -> Blocker | N
     return None
 
 
-def _is_shrinking(shard: Shard, room_bytes: float) -> bool:
-    """The revert of an increase that never reached the master takes nothing away, however full the shard."""
+def _is_shrinking(shard: Shard, size_bytes: int, room_bytes: float) -> bool:
+    """The revert of an increase that never reached a master takes nothing away from a full shard.
+
+    After a failover to a member with the old limit, only the data shows that an earlier master was larger.
+    """
+    if exceeds_by_far(size_bytes, room_bytes):
+        return True
     members = shard.staying if shard.master is None else [shard.master]
     return all((limit_bytes(one) or math.inf) > room_bytes for one in members)
 

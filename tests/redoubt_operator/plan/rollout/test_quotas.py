@@ -111,3 +111,18 @@ def test_a_small_member_does_not_stay_the_master_of_data_that_a_resized_master_a
     world.run()
     assert sum(isinstance(one, Handover) for one in world.log) == handovers
     assert world.master(0).pod.memory_limit_bytes >> 20 == (384 if handovers else 256)
+
+
+@pytest.mark.parametrize("is_deleted", [False, True])
+def test_a_failover_to_a_small_member_lets_no_revert_pass_that_the_data_would_not_fit(is_deleted):
+    world = Limited(3 * 256 + 128)
+    world.edit(**CHANGES["memory"])
+    world.run()
+    world.data_mib = 200
+    world.run()
+    world.edit(**BASE)
+    world.run(5)
+    (world.delete if is_deleted else world.kill)(world.master(0).pod.name)
+    world.run()
+    assert "MemoryTooSmall" in {one["reason"] for one in world.status["blockers"]}
+    assert world.master(0).pod.memory_limit_bytes >> 20 == 384
