@@ -30,6 +30,7 @@ _PREFIX: Final = re.compile(_STAMP + r". ")
 # The code with which a server ends its last log line if the content of its files is invalid.
 _FILES_DAMAGED: Final = "[FilesDamaged]"
 _TOO_LARGE: Final = "OOM The dataset does not fit"
+_NO_DATABASE: Final = "expected a database below"
 # What a server says that it expected if an intact file has a command or a value that it does not support.
 _UNSUPPORTED: Final = (
     "a known command",
@@ -73,6 +74,11 @@ def is_retrying_damaged_files(container: Container, now_s: float) -> bool:
 def lacked_memory(last: Termination) -> bool:
     """Return whether a server was OOM-killed, or gave up loading its data to avoid that."""
     return last.reason == OUT_OF_MEMORY or (_log_explains(last) and _TOO_LARGE in last.message)
+
+
+def lacked_database(last: Termination | None) -> bool:
+    """Return whether a server's files have a database beyond its configured number of databases."""
+    return last is not None and _log_explains(last) and _NO_DATABASE in last.message
 
 
 def has_full_volume(last: Termination) -> bool:

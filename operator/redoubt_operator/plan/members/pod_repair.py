@@ -27,6 +27,7 @@ from redoubt_operator.model.container_failures import (
     failure_detail,
     has_full_volume,
     is_unexplained,
+    lacked_database,
     lacked_memory,
 )
 from redoubt_operator.model.names import SECRET_KEY, config_map_name
@@ -324,6 +325,11 @@ def _crash_hint(shard: Shard, server: Server) -> str:
     last = server.pod.container.last_termination
     if last is not None and lacked_memory(last):
         return "Raise the memory limit in spec.resources."
+    if lacked_database(last):
+        return (
+            "The volume has keys in a database that the spec lacks. Set spec.topology to Replicated, or "
+            "raise databases or cluster-databases in spec.config."
+        )
     if last is not None and server.pod.claim and has_full_volume(last):
         hint = "The volume is full. Raise spec.storage.size."
         if holder := master_with_all_data(shard):

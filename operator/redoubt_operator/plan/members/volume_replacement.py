@@ -18,7 +18,12 @@ from redoubt_operator.model import names
 from redoubt_operator.model.actions import DeleteClaim, PatchClaim, RecordEvent
 from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.conditions import ReplicationHealthy
-from redoubt_operator.model.container_failures import has_damaged_files, is_retrying_damaged_files, log_tail
+from redoubt_operator.model.container_failures import (
+    has_damaged_files,
+    is_retrying_damaged_files,
+    lacked_database,
+    log_tail,
+)
 from redoubt_operator.model.observation import Claim
 from redoubt_operator.model.timestamps import rfc3339, seconds
 from redoubt_operator.plan.core.conditions import age_s
@@ -132,6 +137,9 @@ def _failure(view: ClusterView, server: Server, claim: Claim | None) -> Failure 
     if claim is not None and (node := view.seen.stranded.get(claim.uid)):
         evidence = f"Volume {claim.name} is pinned to node {node}, which is deleted or out of service."
         return Failure(NODE_LOST, evidence)
+    # The server cannot tell damage from a spec with too few databases. A running master rules out the spec.
+    if lacked_database(pod.container.last_termination) and view.shards[server.shard].master is None:
+        return None
     # A claim that is missing from the list, or is being deleted, is not an emptyDir.
     if has_damaged_files(pod.container) and (claim is not None or not pod.claim):
         return _damage(server)

@@ -254,6 +254,22 @@ def test_the_blocker_stays_while_the_container_restarts_on_the_same_files():
     assert world.condition("Stalled") == "False"
 
 
+def test_files_with_a_database_that_the_spec_lacks_are_given_up_only_beside_a_master():
+    log = f"{FATAL}/data/dump.rdb at byte 9: expected a database below 1, found 1 [FilesDamaged]"
+    world = Volumes()
+    claim = world.damage(log)
+    world.run()
+    assert world.retired() == [claim]
+
+    world = Volumes()
+    for host in world.shard(0):
+        world.crashing[host.pod.claim] = (1, "Error", log)
+        world.kill(host.pod.name)
+    world.run()
+    hints = {one["reason"]: one["hint"] for one in world.status["blockers"]}
+    assert "VolumeUnusable" not in hints and "spec.topology" in hints["ContainerCrashes"]
+
+
 def test_the_evidence_quotes_only_the_line_about_the_damage():
     world = Volumes(autoReplace=False)
     world.damage(f"1:S 30 Dec 2026 10:00:00.000 # Cluster state changed: fail\n{DAMAGE}")
