@@ -61,7 +61,6 @@ class MessageHandler(BusHandler):
         cluster, node = self.cluster, link.node
         assert node is not None
         node.heard_ms = now_ms  # A voter must not vote against a master that it has just confirmed.
-        node.contact_ms = now_ms
         cluster.lease.note_return(node, now_ms)
         if cluster.role.is_assigned:
             cluster.gate.arm(now_ms)
@@ -140,7 +139,6 @@ class MessageHandler(BusHandler):
             if is_meet and message.sender != cluster.topology.myself.node_id:
                 cluster.membership.handle_meet(link, message, now_ms)
             return
-        sender.contact_ms = now_ms
         if link.is_inbound and cluster.membership.update_address(sender, link, message):
             cluster.roles.align_replication()
         self._apply_heartbeat(sender, message, now_ms)
@@ -174,7 +172,8 @@ class MessageHandler(BusHandler):
             self._apply_header(node, message, now_ms)
         if node.inbound is None:
             cluster.bus.attach_inbound(node)
-        node.pong_received_ms = node.contact_ms = now_ms
+        node.pong_received_ms = now_ms
+        node.contact_ms = max(node.contact_ms, sent_ms)
         node.ping_sent_ms = 0
         node.hung_up_ms = 0
         if sent_ms > node.recheck_ms:

@@ -7,8 +7,8 @@ deadline to the earliest of:
 - half the node timeout from now, because a frozen process wakes up with an old view
 - the end of the witness lease (`witness_lease.py`)
 
-A contact is an answer, or a PING, which a voter sends after its previous PING was answered. Other messages,
-such as PUBLISH, keep arriving from a voter that no longer hears this master and is about to replace it.
+A contact is a vote, or an answer, which counts from the sending of this master's PING. A voter's own PINGs
+prove nothing: they can be delayed, and keep arriving from a voter that no longer hears this master.
 
 The gate closes when the deadline passes, when a process gets its first role, and when too many voters refuse
 connections or are suspected. Writes then wait, and later succeed or receive MOVED. If the cluster state

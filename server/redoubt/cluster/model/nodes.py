@@ -71,7 +71,7 @@ class ClusterNode:
         # Failure detection.
         self.pong_received_ms = 0
         self.heard_ms = 0
-        self.contact_ms = 0  # the last message that shows contact in both directions (`write_gate.py`)
+        self.contact_ms = 0  # the last time at which the node provably heard this node (`write_gate.py`)
         self.claims_slots = False  # in its latest header, which may lack the slots that its peers remember
         self.answered_ms = 0  # the send time of the last answered PING
         self.fail_ms = 0
