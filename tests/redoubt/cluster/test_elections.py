@@ -227,7 +227,7 @@ def test_a_candidate_must_be_a_synced_voter_with_the_current_voter_list() -> Non
         ((ME, MASTER, SECOND), True, 4, "the master may have a newer voter list"),
         ((ME, MASTER, SECOND), True, 3, ""),
     ]:
-        made = stage()
+        made = stage(FILE, "--cluster-protocol", "no")
         made.cluster.state.replication.is_synced = is_synced
         made.cluster.topology.set_voters(list(voters), 3)
         made.cluster.topology.nodes[MASTER].voters_version = version

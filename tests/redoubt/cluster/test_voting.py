@@ -172,7 +172,7 @@ def test_by_a_list_of_voters_a_sibling_votes_unless_its_own_data_or_list_are_new
         (100, 2, "the candidate's voter list is outdated"),
         (100, 3, ""),
     ]:
-        made = Stage(text)
+        made = Stage(text, "--cluster-protocol", "no")
         made.talk(300)
         replication = made.cluster.state.replication
         replication.is_synced, replication.offset = True, 100
