@@ -35,9 +35,9 @@ DIVERGED: Final = "diverged-"
 
 
 def tokens_in(log: bytes) -> bytes:
-    """Return what a start from an AOF appends to the journals. A power cut can tear the last write."""
+    """Return what a start from an AOF appends or imports. A power cut can tear the last write."""
     stream, is_in_transaction = BytesIO(log), False
-    loaded, pending = b"", b""
+    loaded = pending = imported = b""
     while (line := stream.readline()).endswith(b"\r\n"):
         words = []
         for _ in range(int(line[1:]) if line.startswith(b"*") else 0):
@@ -47,6 +47,10 @@ def tokens_in(log: bytes) -> bytes:
             words.append(word[:-2])
         name = words[0].upper() if words else b""
         pending += words[2] if name == b"APPEND" else b""
+        if words[:2] == [b"CLUSTER", b"SYNCSLOTS"]:  # A slot migration adds its keys at its COMMIT.
+            imported += b"".join(words[3:])
+            if words[2] == b"COMMIT":
+                pending, imported = pending + imported, b""
         is_in_transaction = name == b"MULTI" or (is_in_transaction and name != b"EXEC")
         if not is_in_transaction:
             loaded, pending = loaded + pending, b""
