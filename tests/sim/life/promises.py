@@ -7,8 +7,8 @@
   most shards have one.
 - `ReplicationHealthy` is false while a replica is far behind.
 
-The limits that a user has configured take precedence: the rate limits of a full dataset, and the timeout of
-synchronous replication.
+The limits that a user has configured take precedence: the rate limits of a full dataset, a memory limit that
+the data has grown into, and the timeout of synchronous replication.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from tests.sim.life.disturbances import NEVER, Disturbance, Disturbances, Effect
 from tests.sim.life.layout import Layout
 from tests.sim.life.model import Journal
 from tests.sim.life.script import Violation
-from tests.sim.life.small_pods import is_tiny
+from tests.sim.life.small_pods import has_filled_up
 from tests.sim.machines import CONTROL_PLANE
 
 # The longest pause of a switchover, with the timeout of a client that waits for the Service.
@@ -44,7 +44,7 @@ class Promises:
         self.cluster, self.world = audit.cluster, audit.world
         self._gentle_since_ms = self._operator_since_ms = self.world.now_ms
         self._topology = self.layout.topology
-        self.throttled_ms: dict[Journal, int] = {}  # When a client last waited for the master's rate limit.
+        self.throttled_ms: dict[Journal, int] = {}  # When a client last met such a limit.
 
     @property
     def layout(self) -> Layout:
@@ -56,8 +56,8 @@ class Promises:
         load_ms = sum(one.step.number("takes") for one in causes if one.effect is Effect.LOAD)
         if self.layout.is_synchronous and load_ms > CONFIRMABLE_MS_MAX:
             return
-        if "answered OOM" in what and any(map(is_tiny, self.cluster.kubernetes.pods.values())):
-            return  # A server that the data once fitted has filled up. `small_pods.py` judges such Pods.
+        if "answered OOM" in what and has_filled_up(self.cluster, what.split()[0]):
+            return
         if all(one.effect in (Effect.LOAD, Effect.CONTROL) or one.drift_percent for one in causes):
             raise Violation("no fault", what)
 
@@ -76,7 +76,10 @@ class Promises:
                 self._check_writes_return(journal)
 
     def _note_throttling(self, journal: Journal) -> None:
-        if self.layout.dataset == "full" and (master := self.cluster.master_of(journal.shard)):
+        master = self.cluster.master_of(journal.shard)
+        if master and has_filled_up(self.cluster, master):
+            self.throttled_ms[journal] = self.world.now_ms
+        if self.layout.dataset == "full" and master:
             sessions = self.cluster.cluster(master).state.sessions.values()
             if any(one.holds & RATE_LIMIT.bit for one in sessions):
                 self.throttled_ms[journal] = self.world.now_ms

@@ -27,6 +27,7 @@ DRY_RUN_AGE_MS_MAX: Final = 1_000
 # The operator sees the limit in the Pod, and needs only a status of the master.
 REPORT_MS_MAX: Final = 8_000
 START_S: Final = 2.0
+FULL_SHARE_MIN: Final = 0.9  # Of maxmemory, which also counts buffers.
 # The only field of the Pod template that a run changes.
 UNRELATED_FIELD: Final = "spec.podTemplate.labels"
 
@@ -58,22 +59,22 @@ class SmallPods:
     def check_deletion(self, placed: Placed) -> None:
         """Check the operator's deletion of a member of a shard that stays."""
         is_lost = placed.pod.node in self.cluster.removed or placed.pod.node in self.cluster.cordoned
-        is_dispensable = is_tiny(placed) or is_lost or _fails_at_start(placed) or self._is_spare(placed)
+        is_dispensable = _is_tiny(placed) or is_lost or _fails_at_start(placed) or self._is_spare(placed)
         if self._is_foreseeable(placed) and not is_dispensable:
             message = f"the operator deletes Pod {placed.pod.name}, whose successor has no room for the data"
             raise Violation("replacement", message)
 
     def check_creation(self, placed: Placed) -> None:
         others = [one for one in self._staying(placed) if one is not placed]
-        is_needless = self._is_spare(placed) and not any(map(is_tiny, others))
-        if self._is_foreseeable(placed) and is_tiny(placed) and is_needless:
+        is_needless = self._is_spare(placed) and not any(map(_is_tiny, others))
+        if self._is_foreseeable(placed) and _is_tiny(placed) and is_needless:
             message = f"the operator adds Pod {placed.pod.name}, which has no room for the data"
             raise Violation("replacement", message)
 
     def _check_switchover(self, small: list[str]) -> None:
         row, pods = self.cluster.kubernetes.status.get("lastSwitchover", {}), self.cluster.kubernetes.pods
         master = pods.get(row.get("from", ""))
-        if row.get("result") == "Accepted" and row["to"] in small and master and not is_tiny(master):
+        if row.get("result") == "Accepted" and row["to"] in small and master and not _is_tiny(master):
             raise Violation("replacement", f"the operator accepts a switchover to the small Pod {row['to']}")
 
     def _is_lowered(self) -> bool:
@@ -84,7 +85,7 @@ class SmallPods:
         return is_visible and self._has_large_shard(placed)
 
     def _is_too_small(self, placed: Placed) -> bool:
-        return is_tiny(placed) and not placed.pod.is_terminating and self._has_large_shard(placed)
+        return _is_tiny(placed) and not placed.pod.is_terminating and self._has_large_shard(placed)
 
     def _has_large_shard(self, placed: Placed) -> bool:
         cluster, shard = self.cluster, placed.pod.shard or 0
@@ -98,6 +99,15 @@ class SmallPods:
         return [one for one in self.cluster.pods_of(placed.pod.shard or 0) if not one.pod.is_terminating]
 
 
+def has_filled_up(cluster: Cluster, address: str) -> bool:
+    """Return whether a tiny Pod is full of data that it has accepted itself, as after a loss."""
+    pods = cluster.kubernetes.pods.values()
+    if not any(one.address == address and _is_tiny(one) for one in pods) or not cluster.is_running(address):
+        return False
+    state = cluster.cluster(address).state
+    return 0 < state.config.maxmemory * FULL_SHARE_MIN < used_memory(state.keyspaces) <= TINY_DATA_BYTES
+
+
 def _fails_at_start(placed: Placed) -> bool:
     """Only a new Pod can bring the correction for a container that never gets to serve."""
     last = placed.pod.container.last_termination
@@ -105,5 +115,5 @@ def _fails_at_start(placed: Placed) -> bool:
     return is_short and placed.pod.container.reason == BACK_OFF
 
 
-def is_tiny(placed: Placed) -> bool:
+def _is_tiny(placed: Placed) -> bool:
     return placed.pod.memory_limit_bytes == TINY_BYTES
