@@ -51,6 +51,35 @@ def test_a_shutdown_just_after_the_aof_is_enabled():
     assert stage.client.ask(MASTER, "GET", "key") == b"kept"
 
 
+@pytest.mark.parametrize("has_old_keys", [False, True])  # Only an empty replica answers LOADING.
+@pytest.mark.parametrize("wanted", ["yes", "no"])
+def test_appendonly_takes_effect_if_it_changes_during_a_full_sync(wanted, has_old_keys):
+    stage = standalone_pair()
+    before = "no" if wanted == "yes" else "yes"
+    stage.must(REPLICA, "CONFIG", "SET", "appendonly", before)
+    if has_old_keys:
+        stage.must(REPLICA, "SET", "old", "discarded")
+    for number in range(40):
+        stage.must(MASTER, "SET", number, stage.world.random.randbytes(100_000))
+    stage.must(REPLICA, "REPLICAOF", MASTER, CLIENT_PORT)
+    state = stage.host(REPLICA).node.state
+    stage.world.run_until(lambda: state.replication.is_syncing, 10_000)
+    stage.world.set_cuts({(MASTER, REPLICA)})
+    stage.must(REPLICA, "CONFIG", "SET", "appendonly", wanted)
+    stage.world.run(500)
+    assert state.replication.is_syncing
+    stage.world.heal()
+    stage.world.run_until(lambda: state.replication.link_is_up, 10_000)
+    stage.must(MASTER, "SET", "key", "later")
+    stage.world.run(2_000)
+    assert state.log.is_on == (wanted == "yes")
+    stage.world.kill(REPLICA)
+    stage.host(REPLICA).config["appendonly"] = wanted
+    stage.world.start(REPLICA)
+    stage.world.run(1_000)
+    assert stage.client.ask(REPLICA, "DBSIZE") == (41 if wanted == "yes" else 0)
+
+
 def test_a_shutdown_just_after_a_cluster_reset():
     stage = Searching(shards=1, replicas=1, await_role="no", appendonly="yes")
     stage.fill(5)

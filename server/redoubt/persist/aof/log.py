@@ -46,6 +46,7 @@ class AppendLog(AppendLogHook):
         self.writer = AofWriter(self.rewriter)
         self.loading: AofLoader | None = None
         self._is_marked_outdated = False
+        self._is_switch_deferred = False  # `appendonly` has changed during a load.
         for name, act in (("appendonly", self._apply_appendonly), ("appendfsync", self._apply_appendfsync)):
             state.config.on_change(name, act)
 
@@ -136,6 +137,8 @@ class AppendLog(AppendLogHook):
 
     def tick(self, now_ms: int) -> None:
         """Retry failed writes, fsync if due, and advance or start a rewrite."""
+        if self._is_switch_deferred:
+            self._apply_appendonly()
         if self.files.stage == OFF:
             return
         if self.writer.pending:
@@ -267,8 +270,9 @@ class AppendLog(AppendLogHook):
     # CONFIG SET.
 
     def _apply_appendonly(self) -> str:
-        if self.state.gates & GATE_LOADING:
-            return ""  # `dataset_loaded` checks the directive later
+        self._is_switch_deferred = self.state.gates & GATE_LOADING != 0
+        if self._is_switch_deferred:
+            return ""
         if self.state.config.appendonly == "yes":
             if self.files.stage == OFF:
                 self._start_first_rewrite()
@@ -309,17 +313,20 @@ class AppendLog(AppendLogHook):
     # Full syncs.
 
     def full_sync_started(self) -> None:
-        """Leave the files unchanged while a full sync replaces the dataset."""
+        """Leave the files unchanged while a full sync replaces the dataset.
+
+        That includes an AOF that is enabled meanwhile, whose base file would have the old dataset.
+        """
+        self.writer.is_suspended = True
         if self.files.stage != OFF:
             self.rewriter.cancel()
-            self.writer.is_suspended = True
 
     def full_sync_ended(self, is_installed: bool) -> None:
         """Resume appending, or start a new AOF if the dataset was replaced."""
         if not self.writer.is_suspended:
             return
         self.writer.is_suspended = False
-        if is_installed or self.files.stage == WAIT_REWRITE:
+        if self.files.stage == WAIT_REWRITE or (is_installed and self.files.stage == ON):
             if self.files.stage == ON:
                 self.writer.close_current()
             else:
