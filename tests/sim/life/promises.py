@@ -76,7 +76,7 @@ class Promises:
                 self._check_writes_return(journal)
 
     def _note_throttling(self, journal: Journal) -> None:
-        master = self.cluster.master_of(journal.shard)
+        master = self.cluster.master_of(journal.shard) if journal.shard < len(self.cluster.members) else ""
         if master and has_filled_up(self.cluster, master):
             self.throttled_ms[journal] = self.world.now_ms
         if self.layout.dataset == "full" and master:
