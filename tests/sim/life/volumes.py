@@ -12,6 +12,8 @@ from testbed.simulator.sockets import CountingProcess, SocketWorld
 
 NO_SPACE: Final = "No space left on device"
 UNKNOWN: Final = -1
+# The free space of a disk that never fills. Without a number, the operator would assume an older server.
+AMPLE_BYTES: Final = 1 << 40
 
 
 class MountingProcess(CountingProcess):
@@ -19,7 +21,8 @@ class MountingProcess(CountingProcess):
 
     def disk_free_bytes(self) -> int:
         assert isinstance(self.world, SizedWorld)
-        return self.world.free_bytes(self.host)
+        free_bytes = self.world.free_bytes(self.host)
+        return AMPLE_BYTES if free_bytes == UNKNOWN else free_bytes
 
 
 class SizedWorld(SocketWorld):
