@@ -58,7 +58,7 @@ def stall_ms(node_timeout_ms: int) -> int:
 
 
 def majority_lease_ms(node_timeout_ms: int) -> int:
-    """Return for how long a master may write after it has heard a majority. A voter is bound for as long."""
+    """Return how long a master may write after a PING that a majority answered. Voters are bound as long."""
     return node_timeout_ms * 2 // 3
 
 
