@@ -15,6 +15,7 @@ from redoubt.cluster.failover.witness_lease import REVOKED_MS
 from redoubt.resp.replies import ErrorReply
 from redoubt_operator.model import actions as do
 from redoubt_operator.model.names import ANNOTATION_PAUSED
+from redoubt_operator.model.observation import HostNode
 from redoubt_operator.resource.failover import Failover
 from tests.marks import SLOW_MODULE
 from tests.sim.machines import CONTROL_PLANE, Machines
@@ -67,6 +68,59 @@ def test_a_cut_link_excludes_the_side_whose_master_still_has_a_replica() -> None
     stage.block(first, second)
     stage.block(second, first)
     recover(stage, stage.addresses_on(second), WITHOUT_LEADER_MS)
+
+
+class TwoMastersOnOneMachine(Machines):
+    """Machine 1 has the masters of shards 0 and 2. Shard 1 runs on machines 2 and 3."""
+
+    def __init__(self, last_replica: int, **spec: Any) -> None:
+        self.places = ((1, 0), (3, 2), (1, last_replica))
+        super().__init__(0, 3, 1, "abcd", **spec)
+
+    def _schedule(self, shard: int) -> HostNode:
+        name = f"machine-{self.places[shard][len(self.pods_of(shard))]}"
+        return HostNode(name, zone=self.zones[name])
+
+    def cut_shard_from_majority(self) -> None:
+        self.block(["machine-1"], ["machine-2", "machine-3"])
+        self.block(["machine-2", "machine-3"], ["machine-1"])
+
+
+@pytest.mark.parametrize("leader", [CONTROL_PLANE, "machine-3"])
+@pytest.mark.parametrize("mode", ["rdb", "aof"])
+def test_a_master_with_both_leases_is_not_given_up_for_a_replica_that_it_cannot_reach(
+    mode: str, leader: str
+) -> None:
+    stage = TwoMastersOnOneMachine(last_replica=2, persistence={"mode": mode})
+    stage.move_leader(leader)
+    began_ms = stage.world.now_ms
+    stage.cut_shard_from_majority()
+    stage.world.run(4 * LONG_MS)
+    assert max(stage.writers.longest_pause_ms(one, began_ms) for one in (0, 2)) <= UNINTERRUPTED_MS
+    [blocker] = [one for one in stage.kubernetes.status["blockers"] if one["reason"] == "LinksBroken"]
+    assert "machine-1 and machine-3" in blocker["evidence"]
+    stage.repair()
+    stage.wait_healthy()
+    assert stage.writers.missing(0) == []
+
+
+def test_a_replica_that_fell_behind_before_its_master_went_silent_is_called_stale() -> None:
+    stage = TwoMastersOnOneMachine(last_replica=2)
+    stage.operator.resync_ms = 5_000
+    stage.block(["machine-1"], ["machine-2"])
+    stage.world.run(2 * LONG_MS)
+    stage.block(["machine-1"], ["machine-3", CONTROL_PLANE])
+    stage.world.run(LONG_MS)
+    evidence = " ".join(one["evidence"] for one in stage.kubernetes.status["blockers"])
+    assert "demo-2-1 is stale" in evidence and "demo-0-1 is in sync" in evidence
+
+
+def test_masters_with_both_leases_are_given_up_for_replicas_that_they_reach() -> None:
+    stage = TwoMastersOnOneMachine(last_replica=0)
+    stage.cut_shard_from_majority()
+    recover(stage, stage.addresses_on(["machine-1"]), 2 * LONG_MS)
+    assert stage.writers.missing(0) == []
+    assert "LinksBroken" not in [one.reason for one in stage.kubernetes.events]
 
 
 @pytest.mark.parametrize("seed", seeds(4))

@@ -30,6 +30,12 @@ class BlockerReason(DeclaredBlocker):
         "master.",
         "Recover the master. If its node is shut down, apply the taint in the hint.",
     )
+    LINKS_BROKEN = (
+        BlockerType("LinksBroken", Priority.OUTAGE, Stalls.NO, grace_s=5),
+        "Broken links separate a shard from the majority. The tie-breaker could end that outage only by "
+        "giving up the writes of another shard.",
+        "Repair the network between the nodes in the evidence.",
+    )
     COPIES_NOT_SEEN = (
         BlockerType("CopiesNotSeen", Priority.OUTAGE, Stalls.NO, grace_s=5),
         "A shard has no master and no replica in sync. An unavailable Pod or volume may have the newest "

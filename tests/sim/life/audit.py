@@ -5,7 +5,8 @@ The rules are the table in docs/concepts/high-availability.md, and `DataLost` in
 
 - A write that every member had, or that was synchronous, may be lost only if a fault destroyed its last copy.
 - Any other write may be lost only if a fault hit its master while the replication could be behind.
-  If the replicas were stale, the shard must wait for the master's AOF instead.
+  If the replicas were stale, the shard must wait for the master's AOF instead. A master that keeps both
+  leases is never replaced by a stale replica.
 - `DataLost` must report a lost write that the operator had time to see, that a running master dropped, or
   that a diverged file has and that was not in transit. `DataLost` must be false if no write was lost.
   If the server that noticed the loss has ended before an operator could record it, `CopiesKept` suffices.
@@ -22,6 +23,7 @@ from tests.sim.kubernetes import Placed
 from tests.sim.life.cluster import Cluster
 from tests.sim.life.disturbances import NEVER, Disturbance, Disturbances, Effect
 from tests.sim.life.layout import Layout, weakest
+from tests.sim.life.links import leased_masters
 from tests.sim.life.model import Journal, Write, tokens_of
 from tests.sim.life.script import Violation
 
@@ -55,6 +57,12 @@ def tokens_in(log: bytes) -> bytes:
         if not is_in_transaction:
             loaded, pending = loaded + pending, b""
     return loaded
+
+
+def _is_old(journal: Journal, write: Write) -> bool:
+    """Return whether a replica that lacks a write was stale when the term of that write's master ended."""
+    term = (one for one in journal.acknowledged if (one.process, one.epoch) == (write.process, write.epoch))
+    return max(one.acknowledged_ms for one in term) - write.acknowledged_ms > STALE_MS
 
 
 class Audit:
@@ -226,6 +234,8 @@ class Audit:
                 raise Violation("loss", f"{write} is lost, although no fault allows that")
             elif self._had_to_wait(journal, write):
                 raise Violation("loss", f"{write} is lost to a stale replica, although its AOF has returned")
+            elif self._was_leased(journal, write):
+                raise Violation("loss", f"{write} is lost, although its master kept a majority and a witness")
         for write in lost:
             reason = self._reason_to_report(journal, write)
             is_forgotten = write in self._dropped and not self._ran_with_operator[write.process]
@@ -259,12 +269,14 @@ class Audit:
         """Return whether every replica was stale, so that the shard had to wait for the master's AOF."""
         if self.layout.persistence != "aof" or self.layout.volumes != "network" or write in self._destroyed:
             return False
-        term = (
-            one for one in journal.acknowledged if (one.process, one.epoch) == (write.process, write.epoch)
-        )
-        behind_ms = max(one.acknowledged_ms for one in term) - write.acknowledged_ms
         # A slow disk can lose that much of the AOF itself.
-        return behind_ms > STALE_MS and not any(one.disk for one in self.disturbances.history)
+        return _is_old(journal, write) and not any(one.disk for one in self.disturbances.history)
+
+    def _was_leased(self, journal: Journal, write: Write) -> bool:
+        """Return whether a master was replaced by a stale replica, although no fault forced it to stop."""
+        causes = [one for one in self.disturbances.history if one.settled_ms >= write.sent_ms]
+        is_quorate = self.cluster.layout.topology == "Cluster"
+        return is_quorate and write.member in leased_masters(self.cluster, causes) and _is_old(journal, write)
 
     def _reason_to_report(self, journal: Journal, write: Write) -> str:
         if write.sent_ms >= self._synchronous_ms:

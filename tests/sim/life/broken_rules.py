@@ -22,7 +22,7 @@ from typing import Final
 from tests.sim.life.runs import CHANGE_SEED_MIN, WIDE_SEED_MIN
 
 ROOT: Final = Path(__file__).parents[3]
-CAUGHT_MIN: Final = 27
+CAUGHT_MIN: Final = 29
 FAILED_SEED: Final = re.compile(r"^Seed (\d+): (.*)", re.MULTILINE)
 
 GATE: Final = "server/redoubt/cluster/failover/write_gate.py"
@@ -202,6 +202,20 @@ RULES: Final = (
         'in owner_ids):\n            return ""',
         'in owner_ids):\n            return "silent"',
         seed=95,
+    ),
+    BrokenRule(
+        "a-majority-precedes-the-last-fence",
+        PLANNER + "next_master.py",
+        "if writers := _unfenced_masters(view):",
+        "if writers := []:",
+        seed=60_033,
+    ),
+    BrokenRule(
+        "a-sole-writer-is-excluded",
+        PLANNER + "partition.py",
+        "if self._sole_writers(side):",
+        "if False:",
+        seed=96_875,
     ),
     BrokenRule(
         "a-fence-needs-no-revocation",

@@ -78,6 +78,7 @@ class Disturbance:
     # The replicas that were terminating at a crash. They can neither cancel their exit nor be elected.
     leaving: set[str] = field(default_factory=set)
     has_majority_outside: bool = False  # Most voters were outside the failure domain at the start.
+    masters: dict[str, str] = field(default_factory=dict)  # The machine of each master at the start.
 
 
 class Disturbances:

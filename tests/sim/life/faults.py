@@ -191,6 +191,9 @@ def begin(life: Life, step: Step, disturbance: Disturbance, duration_ms: int | N
     outside = {one.address for one in cluster.pods_on(set(cluster.zones) - disturbance.machines)}
     is_total = step.name not in ("cut-link", "blind-operator", "lose-packets")
     disturbance.has_majority_outside = is_total and 2 * len(outside.intersection(voters)) > len(voters)
+    pods = cluster.kubernetes.pods.values()
+    masters = {cluster.master_of(shard) for shard in range(len(cluster.members))}
+    disturbance.masters = {one.address: one.pod.node for one in pods if one.address in masters}
     disturbance.hits_master = any(map(cluster.is_serving_master, disturbance.victims))
     if disturbance.effect in (Effect.PROCESS, Effect.MACHINE):
         ending = (one for one in cluster.kubernetes.pods.values() if one.pod.is_terminating)

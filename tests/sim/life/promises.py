@@ -4,7 +4,8 @@
 - Writes continue while only the operator, a clock, a slow disk or a lagging replica has a fault, and
   after the crash of one replica. They also continue through any changes of the spec and the namespace.
 - Writes return after the loss of one failure domain, in every shard that has a current copy elsewhere, if
-  most shards have one.
+  most shards have one. They need not return at the cost of another shard's writes, or with `degrade` after
+  the loss of half of the masters.
 - `ReplicationHealthy` is false while a replica is far behind.
 
 The limits that a user has configured take precedence: the rate limits of a full dataset, a memory limit that
@@ -16,10 +17,12 @@ from __future__ import annotations
 from typing import Final
 
 from redoubt.state.wait_reasons import RATE_LIMIT
+from redoubt_operator.plan.failover.quorum import VOTERS_MIN
 from tests.sim.life.audit import NOTICE_MS, Audit
 from tests.sim.life.clients import Clients
 from tests.sim.life.disturbances import NEVER, Disturbance, Disturbances, Effect
 from tests.sim.life.layout import Layout
+from tests.sim.life.links import has_sole_writer, leased_masters
 from tests.sim.life.model import Journal
 from tests.sim.life.script import Violation
 from tests.sim.life.small_pods import has_filled_up
@@ -157,6 +160,8 @@ class Promises:
         serving = {one.shard for one in journals if self._has_current_copy(one, faults)}
         if 2 * len(serving) <= len({one.shard for one in journals}):
             return
+        if self._may_wait(journal, faults):
+            return
         since_ms, is_via_service = self.disturbances.changed_ms, self.layout.topology == "Replicated"
         if self._operator_since_ms != NEVER and self.layout.tiebreaker == "on":
             since_ms = max(since_ms, self._operator_since_ms)
@@ -173,6 +178,17 @@ class Promises:
                 f"shard {journal.shard} has taken no write for {silence_ms} ms, with blockers {blockers}"
             )
             raise Violation("writes return", message)
+
+    def _may_wait(self, journal: Journal, faults: list[Disturbance]) -> bool:
+        """Return whether the manual lets a shard wait, because a promotion could lose writes."""
+        if self.layout.durability == "degrade":
+            lost = {machine for one in faults if one.effect is Effect.MACHINE for machine in one.machines}
+            machines = faults[0].masters.values()
+            return len(machines) >= VOTERS_MIN and 2 * sum(one in lost for one in machines) >= len(machines)
+        is_leased = self.cluster.master_of(journal.shard) in leased_masters(self.cluster, faults)
+        if is_leased or self.layout.is_synchronous or self.cluster.shards < VOTERS_MIN:
+            return False
+        return has_sole_writer(self.cluster, faults)
 
     def _has_current_copy(self, journal: Journal, faults: list[Disturbance]) -> bool:
         """Return whether the faults, apart from restarts of containers, spare all but one failure domain."""

@@ -65,6 +65,8 @@ STRIKES: Final = (
     "delete-pod",
     "lose-node",
 )
+# A partial partition needs several cut links of one machine, and no other fault that explains a loss.
+CUT_LINKS_SHARE: Final = 0.4
 # The seeds from here on change the number of shards. Half of their steps are operations, and half are faults.
 RESHARDING_SEED_MIN: Final = 1_000_000
 # The seeds from here on also have a standby site.
@@ -211,6 +213,8 @@ def draw(seed: int) -> list[Step]:
     if layout.replicas and (own := Random(f"double fault {seed}")).random() < DOUBLE_FAULT_SHARE:
         steps += [Step("workload", {"mode": "busy", "forms": forms}), *_draw_double_fault(own, layout)]
         names = [one for one in names[:2] if own.random() < 0.3]
+    elif _has_bridge(layout) and (own := Random(f"cut links {seed}")).random() < CUT_LINKS_SHARE:
+        return [*steps, Step("workload", {"mode": "busy", "forms": forms}), *_draw_cut_links(own, layout)]
     for number, name in enumerate(names):
         if (drawn := random.choice(modes)) != mode:
             mode = drawn
@@ -358,6 +362,19 @@ def _draw_double_fault(random: Random, layout: Layout) -> list[Step]:
     for step, waits_ms in ((first, (2_500, 6_000, KINDS[first.name].reaction_ms)), (second, (4_000, 12_000))):
         steps += [step, Step("wait", {"for": _vary(random, random.choice(waits_ms))})]
     return steps
+
+
+def _has_bridge(layout: Layout) -> bool:
+    """Return whether a machine can lose two links, and still keep a majority and a witness."""
+    return layout.replicas > 0 and layout.shards > 2 and len(layout.zones) > 3
+
+
+def _draw_cut_links(random: Random, layout: Layout) -> list[Step]:
+    """Cut the machine of a master off from a replica, and then from further machines."""
+    steps = [Step("cut-link", {"on": "master", "shard": random.randrange(layout.shards)})]
+    for peer in random.sample(range(1, len(layout.zones) - 1), len(layout.zones) // 2 - 1):
+        steps += [Step("wait", {"for": _vary(random, 8_000)}), Step("cut-link", {"on": "same", "peer": peer})]
+    return [*steps, Step("wait", {"for": _vary(random, 18_000)})]
 
 
 def _draw_names(random: Random, layout: Layout) -> list[str]:

@@ -15,6 +15,7 @@ from typing import Final
 from redoubt_operator.model.names import LABEL_RETIRED
 from redoubt_operator.model.observation import Claim
 from redoubt_operator.plan.core.containment import diverged_files, is_redundant
+from redoubt_operator.plan.core.staleness import missed_write
 from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Shard
 
 NAMED_MAX: Final = 3  # Commands per hint. Later reconciles name the remaining Pods.
@@ -148,6 +149,8 @@ def _member_with_all_data(shard: Shard) -> Server | None:
 def _describe_copy(shard: Shard, server: Server) -> str:
     if server is shard.master:
         return "is the master"
+    if shard.master is None and server.status and (server.status.stale or missed_write(shard, server)):
+        return "is stale"
     if server in shard.healthy_replicas:
         return "is in sync"
     if server.state is not ServerState.REACHABLE:

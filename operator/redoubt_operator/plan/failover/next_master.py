@@ -13,6 +13,7 @@ from typing import Final
 from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.conditions import SlotsCovered
 from redoubt_operator.model.observation import MemberStatus, Phase
+from redoubt_operator.model.tie_breaker import State
 from redoubt_operator.model.timers import NODE_TIMEOUT_MS, RETURN_S
 from redoubt_operator.plan.core.conditions import CACHE_POLICIES, age_s, unavailable_s
 from redoubt_operator.plan.core.deletion_hints import deletion_hint, describe_copies
@@ -21,7 +22,7 @@ from redoubt_operator.plan.core.messages import counted, named, sentences
 from redoubt_operator.plan.core.staleness import is_stale, missed_write
 from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Shard
 from redoubt_operator.plan.failover import evidence
-from redoubt_operator.plan.failover.fenced import is_rest_fenced
+from redoubt_operator.plan.failover.fenced import fence_state, is_rest_fenced
 from redoubt_operator.plan.failover.quorum import VOTERS_MIN, voters, votes_missing
 from redoubt_operator.resource.spec import ClusterSpec
 from redoubt_operator.resource.storage import PersistenceMode
@@ -123,9 +124,35 @@ def next_master(
         if hidden := _hidden_majority(view):
             return _majority_may_be_hidden(shard, hidden)
         return Assign(candidate, f"{because} The masters have no quorum for an election.")
+    if writers := _unfenced_masters(view):
+        return _majority_would_be_early(shard, writers)
     if assigned < missing:
         return Assign(candidate, because, view.tie_breaker.version)
     return Wait("Other promotions restore the majority, which then holds an election.", is_brief=True)
+
+
+def _unfenced_masters(view: ClusterView) -> list[str]:
+    """Return the Pods of the excluded masters that may still write.
+
+    Excluded masters can confirm each other. An assignment would create a second majority, which could elect
+    their replicas before their witness leases end.
+    """
+    return [
+        entry.pod
+        for shard in view.shards
+        for entry in view.tie_breaker.entries
+        if shard.master is None and entry.node_id in shard.owner_ids[:1] and entry.is_excluded
+        if fence_state(view, entry) is not State.FENCED and not evidence.proof_of_master_death(view, shard)
+    ]
+
+
+def _majority_would_be_early(shard: Shard, writers: list[str]) -> Wait:
+    text = (
+        f"The master of shard {shard.index} is fenced, but the tie-breaker has not fenced "
+        f"{named('Pod', writers)}. A promotion could give another shard two masters."
+    )
+    hint = "Repair the network. If the nodes of those Pods have stopped, mark them as out of service."
+    return Wait(text, Blocker(BlockerReason.MASTER_SILENT, text, hint, shard.index, is_transient=True))
 
 
 def _hidden_majority(view: ClusterView) -> list[Server]:

@@ -1,7 +1,8 @@
 """Choose the members to exclude when broken links stop a shard and the servers cannot help themselves.
 
 The evidence is the members' unanswered PINGs. A member that only the operator cannot reach is never excluded
-for that reason. The choice affects only availability, because leases make every choice safe (fenced.py).
+for that reason. Leases keep every choice to one writer (fenced.py). A master that still holds its leases and
+reaches none of the remaining replicas is never excluded, because the loss would grow with the age of the cut.
 """
 
 from collections.abc import Iterator
@@ -47,25 +48,25 @@ class Partition:
             if all(frozenset((one, other)) in self.links for other in reachable)
         )
         self.voters = (voters(view) & {one.node_id for one in view.servers}) - record.excluded_ids
+        self.masters = [
+            (shard, self.servers[one])
+            for shard in view.shards
+            for one in shard.owner_ids[:1]
+            if one in self.servers
+        ]
 
     def losing_side(self) -> frozenset[str]:
         """Return the node IDs to exclude now."""
         if not self.links:
             return frozenset()
-        masters = [
-            (shard, self.servers[one])
-            for shard in self.view.shards
-            for one in shard.owner_ids[:1]
-            if one in self.servers
-        ]
-        starving = [one.node_id for _, one in masters if one.status is not None and self._lacks_witness(one)]
-        is_reported = self.lost == self.unreachable and self._explains_all(self.lost)
-        is_due = self.age_ms >= (LOST_MS if is_reported else NODE_TIMEOUT_MS)
-        stuck = [shard for shard, one in masters if is_due and self._is_stuck(shard, one)]
-        for side in sorted(filter(self._explains_all, self._sides()), key=self._cost):
+        starving = [one.node_id for _, one in self.masters if one.status and self._lacks_witness(one)]
+        stuck = self.stuck_shards()
+        for side in self._ranked_sides():
+            if self._sole_writers(side):
+                continue
             if any(one not in side for one in starving):
                 # A witness that answers the operator may only be behind a lossy link.
-                return side if is_due or side <= self.lost else frozenset()
+                return side if self._is_due() or side <= self.lost else frozenset()
             if self._can_fence(side):
                 if any(self._survives(shard, side) for shard in stuck):
                     return side
@@ -76,6 +77,29 @@ class Partition:
             witnesses = self.record.witnesses(self.entries[starving[0]])
             return frozenset(one for one in witnesses if not self._are_linked(one, starving[0]))
         return frozenset()
+
+    def stuck_shards(self) -> list[Shard]:
+        """Return the shards that the broken links have stopped for good."""
+        return [shard for shard, one in self.masters if self._is_due() and self._is_stuck(shard, one)]
+
+    def spared_masters(self) -> list[Server]:
+        """Return the masters whose writes prevent the exclusion of the best side."""
+        return next((self._sole_writers(side) for side in self._ranked_sides()), [])
+
+    def _is_due(self) -> bool:
+        is_reported = self.lost == self.unreachable and self._explains_all(self.lost)
+        return self.age_ms >= (LOST_MS if is_reported else NODE_TIMEOUT_MS)
+
+    def _sole_writers(self, side: frozenset[str]) -> list[Server]:
+        """Return the side's masters that still accept writes which reach no remaining replica."""
+        return [
+            master
+            for shard, master in self.masters
+            if master.node_id in side
+            and not shard.is_synchronous
+            and self._has_leases(master)
+            and not self._reaches_replica(shard, master, side)
+        ]
 
     def _can_fence(self, side: frozenset[str]) -> bool:
         """Return whether these members obey their leases, and none can renew the lease of another."""
@@ -95,16 +119,24 @@ class Partition:
             len(cut) == len(witnesses) or bool(server.status and server.status.lease_expired)
         )
 
+    def _has_leases(self, master: Server) -> bool:
+        return not votes_missing(self.view, self._voters_linked_to(master)) and not self._lacks_witness(
+            master
+        )
+
     def _is_stuck(self, shard: Shard, master: Server) -> bool:
         """Return whether a master cannot serve, and no replica can be elected in its place."""
-        confirming = self._voters_linked_to(master)
-        if not votes_missing(self.view, confirming) and not self._lacks_witness(master):
+        if self._has_leases(master):
             return False
+        confirming = self._voters_linked_to(master)
         return self.age_ms >= ELECTED_MS or all(
             votes_missing(self.view, self._voters_linked_to(replica) - confirming)
             for replica in shard.replicas
             if replica.node_id in self.servers and not self._lacks_witness(replica)
         )
+
+    def _ranked_sides(self) -> list[frozenset[str]]:
+        return sorted(filter(self._explains_all, self._sides()), key=self._cost)
 
     def _sides(self) -> Iterator[frozenset[str]]:
         """Yield the unreachable members, and the affected members of each Pod, node and domain."""
@@ -127,10 +159,11 @@ class Partition:
     def _gives_up_writes(self, shard: Shard, side: frozenset[str]) -> bool:
         """Return whether the side has a running master whose last writes reached no remaining replica."""
         master = shard.master
-        if master is None or master.node_id not in side:
-            return False
+        return bool(master and master.node_id in side and not self._reaches_replica(shard, master, side))
+
+    def _reaches_replica(self, shard: Shard, master: Server, side: frozenset[str]) -> bool:
         staying = (one.node_id for one in shard.replicas if one.node_id not in side)
-        return not any(self._are_linked(master.node_id, one) for one in staying)
+        return any(self._are_linked(master.node_id, one) for one in staying)
 
     def _cost(self, side: frozenset[str]) -> tuple[int, int, int, int, int, int, list[str]]:
         """Rank a side. Reports arrive one by one, so a second exclusion should continue the first."""

@@ -11,11 +11,12 @@ from dataclasses import replace
 from typing import Final
 
 from redoubt_operator.model.actions import NameWitnesses, RecordEvent
+from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.names import pod_name
 from redoubt_operator.model.observation import Phase
 from redoubt_operator.model.tie_breaker import Entry, Record, State, format_record
 from redoubt_operator.model.timers import ELECTED_MS
-from redoubt_operator.plan.core.draft import SOON_S, UNHURRIED_S, WAITING_S, Draft, target
+from redoubt_operator.plan.core.draft import SOON_S, UNHURRIED_S, WAITING_S, Blocker, Draft, target
 from redoubt_operator.plan.core.messages import named
 from redoubt_operator.plan.core.view import ClusterView, Server, ServerState
 from redoubt_operator.plan.failover.candidates import zone_of
@@ -125,11 +126,28 @@ def _next_record(spec: ClusterSpec, view: ClusterView, stored: Record, draft: Dr
         draft.requeue(SOON_S)
     if side := partition.losing_side():
         return _revised(stored, _exclude(view, record, side, draft))
+    _report_spared_masters(partition, draft)
     entries = _readmit(view, record, draft)
     # A change of witnesses would void the evidence about members that cannot confirm the change.
     if is_on and not (partition.links or partition.unreachable or fencing):
         entries = _regroup(view, entries, draft)
     return _revised(stored, entries)
+
+
+def _report_spared_masters(partition: Partition, draft: Draft) -> None:
+    stuck = partition.stuck_shards() if partition.links else []
+    if not stuck or not (spared := partition.spared_masters()):
+        return
+    ends = (sorted(partition.servers[one].pod.node for one in link) for link in partition.links)
+    links = ", ".join(sorted({f"between {first} and {second}" for first, second in ends}))
+    pods = named("Pod", [one.pod.name for one in spared])
+    hint = "Repair the network between these nodes."
+    for shard in stuck:
+        text = (
+            f"Shard {shard.index} cannot reach a majority of the masters. The network is broken {links}. The "
+            f"tie-breaker does not exclude {pods}, whose writes reach no replica and would be lost."
+        )
+        draft.block(Blocker(BlockerReason.LINKS_BROKEN, text, hint, shard.index, is_transient=True))
 
 
 def _revised(stored: Record, entries: Iterable[Entry]) -> Record:
