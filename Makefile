@@ -95,7 +95,6 @@ bench-server: $(VENV)/.installed $(COMPILED_MARK)
 	@$(BIN)/python -u -m bench.server --peers redis-8.8,valkey-9 --write docs/reference/benchmarks.md
 	@$(BIN)/python -u -m bench.commands --mode standalone --write docs/reference/benchmarks.md
 	@$(BIN)/python -u -m bench.unpipelined --write docs/reference/benchmarks.md
-	@$(BIN)/python -u -m bench.applications --mode standalone --write docs/reference/benchmarks.md
 	@$(BIN)/python -u -m bench.latency --unpipelined --write docs/reference/benchmarks.md
 	@$(BIN)/python -u -m bench.sharing --write docs/reference/benchmarks.md
 	@$(BIN)/python -u -m bench.snapshots --write docs/reference/benchmarks.md

@@ -8,6 +8,12 @@ Each round starts three masters and one instance of the application for each ser
 work in alternating bursts, so that noise affects all servers. Each result is the median over the rounds.
 By default, a master has an AOF, TLS and a replica, whose CPU time also counts.
 A lost or repeated job, a wrong result or an error reply ends the run.
+
+The masters share one CPU, and the replicas and the applications use the others. The first run installs the
+versions that `bench/support/application_runner.py` pins.
+
+Use the shares of `--commands` only to choose what to profile. They are wall-clock times without system calls
+and parsing, EVALSHA and EXEC include their nested commands, and Redoubt samples the time of fast commands.
 """
 
 from __future__ import annotations

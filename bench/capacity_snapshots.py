@@ -39,6 +39,7 @@ from testbed.pods.shard import Shard, wait_until
 TITLE: Final = "Snapshots of each shape"
 RATIO_MIN: Final = 0.85
 MEAN_MIN: Final = 1.25
+SLOWEST_ROWS: Final = 3
 # These snapshots are short. A longer wait would add the CPU time of an idle server to each result.
 POLL_S: Final = 0.025
 DIRECTIVES: Final = {"enable-debug-command": "yes", "repl-diskless-sync-delay": "0"}
@@ -122,6 +123,36 @@ def row(name: str, rates: Rates) -> str:
     return row_of([name, *(f"{ours:,} ({peer:,}) {ratio_cell(ours / peer)}" for ours, peer in rates)])
 
 
+def summary(found: Mapping[str, Rates]) -> str:
+    """Return a table of the geometric means of each type of data, and a table of the slowest results."""
+    groups: dict[str, list[Rates]] = {}
+    for name, rates in found.items():
+        groups.setdefault(name.partition(":")[0], []).append(rates)
+    means = [row(name, _means(members)) for name, members in groups.items()]
+    results = {
+        f"{name}, {work.lower()}": one for name in found for work, one in zip(WORK, found[name], strict=True)
+    }
+    slowest = sorted(results, key=lambda name: results[name][0] / results[name][1])[:SLOWEST_ROWS]
+    total = row(f"All {len(results)} results", _means([[one] for one in results.values()]))
+    return "\n".join(
+        [
+            *table_of(row_of(["MB per CPU second", *WORK]), means),
+            "",
+            *table_of(
+                row_of(["Mean and slowest results", "MB per CPU second"]),
+                [total, *(row(name, [results[name]]) for name in slowest)],
+            ),
+        ]
+    )
+
+
+def _means(shapes: list[Rates]) -> Rates:
+    return [
+        (round(geometric_mean(ours for ours, _ in work)), round(geometric_mean(peer for _, peer in work)))
+        for work in zip(*shapes, strict=True)
+    ]
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(description="Compare saves, loads and full syncs with Redis and Valkey.")
     pods.add_arguments(parser)
@@ -134,15 +165,13 @@ def main() -> int:
     if min(options.megabytes, options.rounds) < 1:
         parser.error("--megabytes and --rounds must be at least 1")
     profiles = pods.profiles_of(options.server, DIRECTIVES)
-    rows, ratios = [], []
+    found = {}
     for shape in pods.chosen_shapes(options):
-        rates = measure(shape, profiles, options.megabytes * 1_000_000, options.rounds)
-        ratios += [ours / peer for ours, peer in rates]
-        rows.append(row(shape.name, rates))
-        print(rows[-1], flush=True)
-    table, mean = "\n".join(table_of(row_of(["MB per CPU second", *WORK]), rows)), geometric_mean(ratios)
-    source = f"{MEASURED_WITH} {describe_run(processors())}. The geometric mean is {mean:.2f}."
-    publish(f"{table}\n\n{source}", TITLE, options.write)
+        found[shape.name] = measure(shape, profiles, options.megabytes * 1_000_000, options.rounds)
+        print(row(shape.name, found[shape.name]), flush=True)
+    publish(f"{summary(found)}\n\n{MEASURED_WITH} {describe_run(processors())}.", TITLE, options.write)
+    ratios = [ours / peer for rates in found.values() for ours, peer in rates]
+    mean = geometric_mean(ratios)
     return int(min(ratios) < RATIO_MIN or (not options.shape and mean < MEAN_MIN))
 
 

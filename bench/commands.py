@@ -7,7 +7,18 @@ The rows are in bench/support/command_rows/. For each row, the three servers tak
 that noise affects all of them. Each round covers all rows and starts new processes, because the memory layout
 of a process also affects its speed. A ratio is the CPU time of the faster reference server divided by that of
 Redoubt, so a ratio above 1 means that Redoubt is faster. An error, an empty reply or a difference between the
-servers' replies stops the run.
+servers' replies stops the run. For replies that depend on the clock, on chance or on the implementation, only
+the types must match.
+
+In a burst, one connection sends up to 500 operations, 50 in each write. The row restores its data beforehand.
+The CPU time covers all threads of the master, with one PING for each write and, if there is a replica, one
+WAIT for each burst. Both add a few percent to fast rows.
+
+`operator` has the operator's directives for an AOF and a 2 GiB limit, with cluster mode and one replica.
+`pod-cluster` adds the password and the hard limit, and runs only with `--mode`.
+
+Snapshots and AOF rewrites are off, because Redis runs both in a child process. The medians leave out periodic
+work, such as the AOF fsync. Blocking commands always find data, and a row's data usually fits the CPU cache.
 """
 
 from __future__ import annotations

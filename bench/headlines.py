@@ -52,7 +52,6 @@ RATIOS: Final = (
     Headline("CPU time of single requests", POD, "^(?!Pipelined|BGSAVE|Full sync|Connect|Geometric)"),
     Headline("CPU time of pipelined requests", POD, "^Pipelined"),
     Headline("CPU time of applications", ("Applications",)),
-    Headline("CPU time of saves, loads and full syncs", ("Snapshots of each shape",)),
     Headline("CPU time and waits in a full cache", MIXED_CACHES, "^(CPU time|Reads)"),
     Headline("CPU time of text search", ("Large search results", "Smaller indexes")),
     Headline("Restarts with search indexes", ("Search restarts", "Vector restarts and memory")),
@@ -60,6 +59,9 @@ RATIOS: Final = (
     Headline("Memory per key", ("Memory per key",)),
 )
 COMMANDS: Final = Headline("CPU time of each command, pipelined", ("CPU time per command",))
+SNAPSHOTS: Final = Headline(
+    "CPU time of saves, loads and full syncs", ("Snapshots of each shape",), tables=(1,)
+)
 LOST_NODE: Final = r"^(Power off|Link cut|One-way link cut)(?! at a replica)"
 PAUSES: Final = (
     Headline("A crashed master", ("Failover time",), "^Master killed"),
@@ -84,6 +86,7 @@ def updated(readme: str, page: str) -> str:
         raise SystemExit(f'The section "{SECTION}" of the README needs two consecutive tables.')
     ratios = [_ratio_row(one, page) for one in RATIOS]
     ratios.insert(2, _commands_row(page))
+    ratios.insert(4, _snapshots_row(page))
     lines = [
         *table_of("| Ratio | Results | Typical | Worst |", ratios),
         "",
@@ -105,6 +108,12 @@ def _commands_row(page: str) -> str:
     [mean] = _results_in(total)
     results = [one for row in slowest for one in _results_in(row)]
     return _row_of_ratios(COMMANDS, total["Rows"], mean.ratio, results)
+
+
+def _snapshots_row(page: str) -> str:
+    """The table has the mean, followed by the slowest results."""
+    mean, *slowest = (one for row in _selected_rows(SNAPSHOTS, page) for one in _results_in(row))
+    return _row_of_ratios(SNAPSHOTS, mean.work.split()[1], mean.ratio, slowest)
 
 
 def _row_of_ratios(headline: Headline, count: str, mean: float, results: Sequence[Result]) -> str:

@@ -6,6 +6,13 @@
 Python itself is not instrumented. ASan's runtime is preloaded, and PYTHONMALLOC=malloc gives each object its
 own block with red zones. The slab heap would hide these blocks, so it stays off outside its own tests. A
 report from any process fails the run, even if the test expected that process to die.
+
+The run does not detect these faults:
+
+- Faults in the C code that mypyc generates, and memory leaks.
+- An access within one allocation, such as the NUL after a `bytes` object or the spare capacity of a bucket.
+- Signed overflow, which all builds define with `-fwrapv`.
+- Lua's own casts from a double to an integer, which `tests/sanitizer_exceptions.txt` lists.
 """
 
 from __future__ import annotations

@@ -51,7 +51,6 @@ WRITTEN_WHOLE = [
     *IN_A_POD,
     server.TITLES["keys"],
     commands.TITLES["standalone"],
-    applications.TITLES["standalone"],
     unpipelined.SECTION,
     vectors.TITLE,
     search.TEXT_TITLE,

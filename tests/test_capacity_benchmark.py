@@ -36,6 +36,13 @@ def test_only_oom_counts_as_a_full_server():
         pods.is_refused(b"-ERR unknown command\r\n")
 
 
+def test_the_summary_of_snapshots_has_the_mean_of_each_type_and_the_slowest_result():
+    found = {"Sets: small": [(10, 40), (10, 10), (9, 9)], "Sets: large": [(1000, 10), (10, 10), (9, 9)]}
+    text = capacity_snapshots.summary(found)
+    assert "| Sets | 100 (20) **5.00x** | 10 (10) **1.00x** | 9 (9) **1.00x** |" in text
+    assert "| All 6 results | 21 (12) **1.75x** |\n| Sets: small, save | 10 (40) **0.25x** |" in text
+
+
 @pytest.mark.process
 @pytest.mark.slow
 def test_a_shape_is_compared_with_both_peers(tmp_path):

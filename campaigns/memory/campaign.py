@@ -8,6 +8,9 @@ phases and their data. After each phase, the campaign checks these guarantees:
 - Both members have every acknowledged write. With an eviction policy, both members lack the same keys.
 - The master accepts writes after some data is deleted.
 
+Single phases also fail if an error of a read does not name the memory limit, or if a full sync needs a second
+attempt. A minute after a change of value size, a cache must hold 85% of the entries of a fresh server.
+
 Every round begins with the parity check (`parity/`), which compares Redoubt with Redis on shards of its own.
 """
 

@@ -81,8 +81,8 @@ Redoubt accepts the following Redis and Valkey directives so that an existing `r
 `CONFIG GET` returns their values, but the values do not change the server's behavior. If the Value column
 shows a single value, any other value requests an unsupported feature and is rejected.
 
-| Directive | Value | Default | Runtime | Reason |
-|---|---|---|---|---|
+| Directive | Value | Reason |
+|---|---|---|
 """
 ABOUT_RENAMED: Final = """
 ## Former directive names
@@ -97,9 +97,9 @@ ABOUT_COMMANDS: Final = """\
 This page lists every command that Redoubt supports. Names, arguments and replies follow Redis 8.8, with
 additions from Valkey 9.1. See [Redis compatibility](redis-compatibility.md) for the differences.
 
-The Since column shows the version that `COMMAND DOCS` reports, normally the Redis or Valkey release that
-introduced the command. The `REDOUBT` commands exist only in Redoubt, where they implement
-[managed mode](cluster.md#managed-mode).
+`COMMAND DOCS` also reports the Redis or Valkey release that introduced a command. The subcommand `HELP`, as
+in `CLIENT HELP`, lists a command's subcommands. The `REDOUBT` commands exist only in Redoubt, where they
+implement [managed mode](cluster.md#managed-mode).
 
 In the syntax, `[...]` is optional, `<...>` is a required choice, `(...)` is a group, and `...` repeats.
 """
@@ -192,7 +192,7 @@ def configuration_page() -> str:
         lines.append("|---|---|---|---|---|\n")
         lines += [_directive_line(row) for row in rows if row.has_effect]
     lines.append(ABOUT_ACCEPTED)
-    lines += [_directive_line(row) for row in table.ROWS if not row.has_effect]
+    lines += _lines_without_effect()
     lines.append(ABOUT_RENAMED)
     lines += [f"| `{row.name}` | {row.kind.form} | `{row.alias}` |\n" for row in table.ROWS if row.is_renamed]
     return "".join(lines)
@@ -200,14 +200,29 @@ def configuration_page() -> str:
 
 def _directive_line(directive: Directive) -> str:
     default = "" if isinstance(directive.kind, Secret) else Config().show(directive.name)
-    if directive.is_renamed:
-        names = f"`{directive.alias}`"
-    else:
-        names = f"`{directive.name}`" + (f" (alias `{directive.alias}`)" if directive.alias else "")
     shown = f"`{default}`" if default else "empty"
     live = "yes" if directive.is_mutable else "no"
     doc = directive.doc.replace("|", "\\|")
-    return f"| {names} | {directive.kind.form} | {shown} | {live} | {doc} |\n"
+    return f"| {_names(directive)} | {directive.kind.form} | {shown} | {live} | {doc} |\n"
+
+
+def _lines_without_effect() -> list[str]:
+    """Return the rows of the directives without effect. Each reason is given once."""
+    by_reason: dict[str, list[Directive]] = {}
+    for row in table.ROWS:
+        if not row.has_effect:
+            by_reason.setdefault(row.doc, []).append(row)
+    return [
+        f"| {_names(row)} | {row.kind.form} | {reason if row is rows[0] else 'As above.'} |\n"
+        for reason, rows in by_reason.items()
+        for row in rows
+    ]
+
+
+def _names(directive: Directive) -> str:
+    if directive.is_renamed:
+        return f"`{directive.alias}`"
+    return f"`{directive.name}`" + (f" (alias `{directive.alias}`)" if directive.alias else "")
 
 
 def commands_page() -> str:
@@ -217,10 +232,10 @@ def commands_page() -> str:
         groups.setdefault(COMMAND_GROUPS[row.documentation.group], []).append(row)
     lines = ["# Commands\n\n", GENERATED, ABOUT_COMMANDS]
     for title in sorted(groups):
-        lines.append(f"\n## {title}\n\n| Command | Description | Complexity | Since |\n|---|---|---|---|\n")
+        lines.append(f"\n## {title}\n\n| Command | Description | Complexity |\n|---|---|---|\n")
         for row in sorted(groups[title], key=_name):
             nested = sorted(subcommands(row), key=_name)
-            lines += [_command_line(each) for each in (nested or [row])]
+            lines += [_command_line(each) for each in (nested or [row]) if not each.name.endswith("|help")]
     return "".join(lines)
 
 
@@ -233,7 +248,7 @@ def _command_line(row: Row) -> str:
     call = f"{row.name.replace('|', ' ').upper()} {_plain(written.usage)}".strip()
     escaped = call.replace("|", "\\|")
     complexity = written.complexity.replace("*", "\\*")
-    return f"| `{escaped}` | {written.summary} | {complexity} | {written.since} |\n"
+    return f"| `{escaped}` | {written.summary} | {complexity} |\n"
 
 
 def _plain(usage: str) -> str:
