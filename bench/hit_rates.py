@@ -5,7 +5,8 @@
 The three servers of a row receive the same reads at the same time. Keys have different sizes in each server,
 so most rows adjust maxmemory until every server holds the same number of keys. The last rows keep the
 maxmemory of a Pod instead. The first quarter of a trace is the warm-up. Under the volatile policies, keys
-have TTLs that are too long to expire. The exit code is 1 if a row misses the goal.
+have TTLs that are too long to expire. Every row is printed as it ends, and the table has the worst and the
+best row of each policy. The exit code is 1 if a row misses the goal.
 """
 
 from __future__ import annotations
@@ -100,6 +101,15 @@ ROWS: Final = (
 )
 
 
+@dataclass(frozen=True, slots=True)
+class Result:
+    """A line of the table, and Redoubt's additional misses as a share of the better reference's."""
+
+    policy: str
+    excess: float
+    line: str
+
+
 class Side:
     """One server of a row."""
 
@@ -158,14 +168,22 @@ def replay(row: Row, programs: list[str], options: argparse.Namespace) -> list[f
     return [side.misses / reads for side in sides]
 
 
-def compare(row: Row, program: str, options: argparse.Namespace) -> tuple[str, bool]:
-    """Return a line of the table, and whether the row meets the goal."""
+def compare(row: Row, program: str, options: argparse.Namespace) -> Result:
     references = REFERENCES[:1] if row.policy.endswith("lrm") else REFERENCES  # Valkey has no LRM.
     ratios = replay(row, [program, *map(reference_program, references)], options)
     excess = ratios[0] / min(ratios[1:]) - 1
     cells = [*(f"{ratio:.1%}" for ratio in ratios), "n/a"][:3]
     verdict = f"{excess:+.1%}" if excess <= EXCESS_MAX else f"**{excess:+.1%}**"
-    return " | ".join([row.title(), *cells, verdict]) + " |", excess <= EXCESS_MAX
+    return Result(row.policy, excess, " | ".join([row.title(), *cells, verdict]) + " |")
+
+
+def extremes(results: list[Result]) -> list[str]:
+    """Return the lines of the worst and the best result of each policy."""
+    lines = []
+    for policy in dict.fromkeys(one.policy for one in results):
+        ranked = sorted((one for one in results if one.policy == policy), key=lambda one: one.excess)
+        lines += dict.fromkeys([ranked[-1].line, ranked[0].line])
+    return lines
 
 
 def selected_rows(parser: argparse.ArgumentParser, options: argparse.Namespace) -> list[Row]:
@@ -215,8 +233,8 @@ def main() -> None:
                 pool.map(partial(compare, program=BUILDS.get(build) or build, options=options), rows)
             )
         head = "| Policy | Trace | Layout | Keys held | Redoubt | Redis 8.8 | Valkey 9.1 | Difference |"
-        lines += [*table_of(head, [line for line, _ in results]), ""]
-        is_met &= all(is_good for _, is_good in results)
+        lines += [*table_of(head, extremes(results)), ""]
+        is_met &= all(one.excess <= EXCESS_MAX for one in results)
     publish("\n".join([*lines, f"{MEASURED_WITH} {describe_run(machine())}."]), TITLE, options.write)
     sys.exit(0 if is_met else 1)
 

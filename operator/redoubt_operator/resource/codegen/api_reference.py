@@ -2,7 +2,8 @@
 
 A test compares the pages with this output, so every new field appears in the reference. Each top-level object
 gets a section. A store, a backup template and a Pod template appear in several places and are documented
-once. The Default column comes from the last sentence of a description, because the CRDs have no defaults.
+once. A record that only the operator reads has one row. The Default column comes from the last sentence of a
+description, because the CRDs have no defaults.
 """
 
 import re
@@ -70,6 +71,12 @@ A store is the location of a backup or an archive. Set exactly one of `s3`, `gcs
 See [Object stores](object-stores.md) for the required permissions.
 """
 
+STATUS_HEAD: Final = """## Status
+
+See [Status](status.md) for the meaning of each condition and blocker. `kubectl explain rdc.status` also describes
+the subfields of the operator's own records.
+"""
+
 RULES_HEAD: Final = """## Validation rules
 
 The API server rejects a resource that breaks one of these rules. The operator checks further rules and
@@ -114,6 +121,8 @@ LIMITS: Final = {
     "maxItems": "Maximum items: {}.",
     "maxProperties": "Maximum entries: {}.",
 }
+# The operator's notes to itself. Conditions, blockers and Events tell users the same facts.
+JOURNAL: Final = frozenset({"autoscaling.peak", "openSlots", "shards[].copies", "surge"})
 JOB_TEMPLATE: Final = "jobPodTemplate"
 WIDTH: Final = 110
 
@@ -126,8 +135,7 @@ def reference() -> str:
         "## Spec\n",
         *_sections(spec, is_spec=True),
         *_directives(),
-        "## Status\n",
-        "See [Status](status.md) for the meaning of each condition and blocker.\n",
+        STATUS_HEAD,
         *_sections(status, is_spec=False),
         RULES_HEAD,
         *_rules("spec", {"x-kubernetes-validations": storage_rules()}),
@@ -200,6 +208,8 @@ def _rows(path: str, schema: Schema) -> Iterator[list[str]]:
 
 
 def _subrows(path: str, field: Schema) -> Iterator[list[str]]:
+    if path in JOURNAL or _is_conditions(field):
+        return iter(())
     return _rows(f"{path}[].", field["items"]) if "items" in field else _rows(f"{path}.", field)
 
 
@@ -207,7 +217,7 @@ def _cells(path: str, name: str, field: Schema, parent: Schema) -> list[str]:
     found = DEFAULT.search(field["description"])
     default = "required" if name in parent.get("required", ()) else found[1] if found else ""
     sentences = [DEFAULT.sub("", field["description"])]
-    if "enum" in field:
+    if any(f"`{value}`" not in sentences[0] for value in field.get("enum", ())):
         sentences.append(f"Values: {_listed(field['enum'])}.")
     sentences += [text.format(field[limit]) for limit, text in LIMITS.items() if limit in field]
     return [f"`{path}`", _shared_type(name, field) or _type(field), default, " ".join(sentences)]
@@ -216,11 +226,17 @@ def _cells(path: str, name: str, field: Schema, parent: Schema) -> list[str]:
 def _shared_type(name: str, field: Schema) -> str:
     """Return the type of an object whose fields are documented once, and "" for any other field."""
     properties = field.get("properties", {})
-    if properties and field.get(OPEN):
+    if "memory" in properties and field.get(OPEN):
         return "map of quantity"
+    if _is_conditions(field):
+        return "list of Kubernetes Condition"
     if name == "store" and properties:
         return "[Store](api-backups.md#store)"
     return "[RedoubtBackup spec](#redoubtbackup-spec)" if "clusterName" in properties else ""
+
+
+def _is_conditions(field: Schema) -> bool:
+    return "lastTransitionTime" in field.get("items", {}).get("properties", {})
 
 
 def _pod_template_type(field: Schema, pod_template: Schema) -> str:
