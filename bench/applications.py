@@ -9,6 +9,13 @@ work in alternating bursts, so that noise affects all servers. Each result is th
 By default, a master has an AOF, TLS and a replica, whose CPU time also counts.
 A lost or repeated job, a wrong result or an error reply ends the run.
 
+The libraries are unmodified, and have their default settings. These are the units of work:
+
+- bullmq: a producer adds a job of 300 bytes, and a worker completes the job.
+- celery: a producer sends a task of 300 bytes to a prefork worker and fetches the result.
+- django: a visit of six requests uses a session, two cached pages of 20 KB and ten cached objects.
+- stream: redis-py adds an entry, and one of two consumers reads and acknowledges the entry.
+
 The masters share one CPU, and the replicas and the applications use the others. The first run installs the
 versions that `bench/support/application_runner.py` pins.
 

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -91,3 +93,9 @@ def test_retention_covers_backups_that_were_created_with_the_deprecated_name():
     assert read_schedule(schedule).backup == read_backup(backup)
     assert is_current(schedule, backup)
     assert not is_current(schedule, {"spec": spec(authoritiesSecretName="other")})
+
+
+@each_renamed_field
+def test_the_manual_lists_each_former_name(path, around, deprecated, standard, value):
+    page = (Path(__file__).resolve().parents[3] / "docs/reference/compatibility.md").read_text()
+    assert re.search(rf"{standard}` \| `[a-z.]*{deprecated}` \|", page)

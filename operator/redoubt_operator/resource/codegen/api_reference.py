@@ -45,6 +45,7 @@ see the [samples](samples.md). `kubectl explain rdc.spec` prints the same descri
   resource, so GitOps tools see no drift.
 - **Durations:** Use the units `d`, `h`, `m` and `s`, as in `90d` or `1h30m`. A bare number means seconds.
 - **Members:** A member is one server Pod, either a master or a replica.
+- **Deprecated names** [keep working](compatibility.md#renamed-options-and-fields).
 """
 
 BACKUP_HEAD: Final = f"""# Backup API reference
@@ -52,8 +53,8 @@ BACKUP_HEAD: Final = f"""# Backup API reference
 {GENERATED}
 
 This page lists every field of the `{names.BACKUP_KIND}` and `{names.SCHEDULE_KIND}` custom resources in
-`{names.API_VERSION}`. For examples, see the [backup guide](../how-to/backup.md). Defaults and durations work
-as in the [RedoubtCluster API](api.md).
+`{names.API_VERSION}`. For examples, see the [backup guide](../how-to/backup.md). Defaults, durations and deprecated
+names work as in the [RedoubtCluster API](api.md).
 """
 
 USER_HEAD: Final = f"""# RedoubtUser API reference
@@ -82,15 +83,6 @@ RULES_HEAD: Final = """## Validation rules
 The API server rejects a resource that breaks one of these rules. The operator checks further rules and
 reports a violation in the resource's status with the reason `InvalidSpec`.
 """
-
-DEPRECATED_HEAD: Final = """## Deprecated fields
-
-Deprecated names keep working. The API server rejects a resource that sets both names of a field. Switching
-to the new name restarts no Pod. An existing `spec.bootstrap` or RedoubtBackup spec is immutable and must keep
-the name that it was created with.
-
-| Deprecated field | Replacement |
-| --- | --- |"""
 
 GUIDES: Final = {
     "hibernationSchedule": "[Hibernation](../how-to/scaling.md#hibernation)",
@@ -140,9 +132,6 @@ def reference() -> str:
         RULES_HEAD,
         *_rules("spec", {"x-kubernetes-validations": storage_rules()}),
         *_rules("spec", spec),
-        "",
-        DEPRECATED_HEAD,
-        *_deprecated("spec", spec),
     ]
     return "\n".join(lines) + "\n"
 
@@ -160,7 +149,7 @@ def backup_reference() -> str:
         lines += [f"### {kind} status\n", *_table(_rows("", status), is_spec=False)]
     backup, _ = _parts(backup_crds()[0])
     lines += [STORE_HEAD, *_table(_rows("", backup["properties"]["store"]), is_spec=True)]
-    lines += [RULES_HEAD, *_rules("spec", backup), "", DEPRECATED_HEAD, *_deprecated("spec", backup)]
+    lines += [RULES_HEAD, *_rules("spec", backup)]
     return "\n".join(lines) + "\n"
 
 
@@ -288,14 +277,6 @@ def _rules(path: str, schema: Schema) -> list[str]:
             if not message.endswith((MANAGED, quantity.SYNTAX)) and "deprecated" not in message:
                 places.setdefault(message, []).append(where)
     return [f"- {_listed(paths)}: {message}." for message, paths in places.items()]
-
-
-def _deprecated(path: str, schema: Schema) -> list[str]:
-    return [
-        f"| `{where}` | {field['description'].removeprefix(DEPRECATED).removesuffix('.')} |"
-        for where, field in _objects(path, schema)
-        if field.get("description", "").startswith(DEPRECATED)
-    ]
 
 
 if __name__ == "__main__":
