@@ -117,3 +117,18 @@ def test_each_prediction_comes_true(platform):
             )
         ran = plugin(deployment, "check", "demo", "--strict")
         assert ran.returncode == 1 and "Set spec.image to an image with a version tag." in ran.stdout
+
+
+@pytest.mark.skipif(not can_resize_pods(), reason="Kubernetes resizes Pods in place from 1.33.")
+def test_a_resize_needs_quota_for_every_pod(platform):
+    with under_quota(platform, {"limits.memory": "700Mi"}) as deployment:
+
+        def checked(memory):
+            manifest = resource("demo", deployment.namespace, REPLICATED | with_limit(memory))
+            return plugin(deployment, "check", "-f", "-", manifest=manifest)
+
+        settle(deployment, REPLICATED)
+        refused, accepted = checked("351Mi"), checked("350Mi")
+        assert refused.returncode == 1 and "no room for the larger Pods" in refused.stdout
+        assert accepted.returncode == 0 and "Effect: live change" in accepted.stdout
+        assert effect_of_applying(deployment, REPLICATED | with_limit("350Mi")) == "live change"

@@ -74,6 +74,7 @@ class Kubernetes:
         self.passwords: RecordSecret | None = None
         self.nodes: dict[str, HostNode] = {}
         self.status: Mapping[str, Any] = {}
+        self.on_status_write: Callable[[], None] = lambda: None
         # By Pod name: the address that the next Pod of that name gets instead of a new one.
         self.reused_addresses: dict[str, str] = {}
         # Counts changes that wake the operator.

@@ -163,6 +163,7 @@ class OperatorModel:
             may_write = self.has_api and self.can_write_status and self.kubernetes.status is seen.status
             if wanted.status is not None and may_write:
                 self.kubernetes.status = wanted.status
+                self.kubernetes.on_status_write()
             lanes: dict[Lane, list[Action]] = {}
             for action in wanted.actions:
                 lanes.setdefault(lane_of(action), []).append(action)

@@ -5,8 +5,10 @@ update or a resharding is due if the planner's view differs from the state in wh
 """
 
 import math
+from collections import defaultdict
 from collections.abc import Callable
 from dataclasses import dataclass, replace
+from decimal import Decimal
 from enum import StrEnum
 from functools import partial
 from typing import Final
@@ -25,11 +27,13 @@ from redoubt_operator.plan.core.messages import sentences
 from redoubt_operator.plan.core.view import ClusterView, Server
 from redoubt_operator.plan.core.view_builder import build_view
 from redoubt_operator.plan.manifests import objects, pods
+from redoubt_operator.plan.manifests.pod_resources import wanted_resources
 from redoubt_operator.plan.members.member_count import free_serial, is_outdated
 from redoubt_operator.plan.owned.volumes import is_on_trial
 from redoubt_operator.plan.planner import plan
 from redoubt_operator.plan.rollout.maintenance import deferred_work, with_maintenance_window
 from redoubt_operator.plan.rollout.member_proof import memory_shortage
+from redoubt_operator.plan.rollout.quota_usage import Usage, container_usage
 from redoubt_operator.plan.scaling.autoscaling import with_autoscaled_size
 from redoubt_operator.plan.status.suspect_fields import POD_FAILURES
 from redoubt_operator.resource.maxmemory import MIB, memory_limit_bytes
@@ -62,14 +66,16 @@ class Prediction:
     refusals: tuple[str, ...]
     notes: tuple[str, ...]
     new_pod: Manifest | None
-    """A Pod of the update or of an added member. Its name is free, so a dry run returns the admitted Pod."""
+    """A Pod of the update, the resize or an added member. Its name is free, so a dry run returns the admitted Pod."""
     new_claim: Manifest | None
     added_members: int
     replaced_pod: str
     """The name of a Pod that the update replaces, if there is an update."""
+    growth: Usage
+    """What the resizes in place add to the usage of a ResourceQuota."""
     claim_patches: tuple[PatchClaim, ...]
     judge_limit: Callable[[int | None], str]
-    """Returns why the update would halt if its Pods were admitted with this memory limit, or ""."""
+    """Returns why the change would halt if its Pods were admitted with this memory limit, or ""."""
 
 
 def predict(spec: ClusterSpec, origin: SpecOrigin, seen: Observation, now_s: float) -> Prediction:
@@ -103,10 +109,11 @@ def predict(spec: ClusterSpec, origin: SpecOrigin, seen: Observation, now_s: flo
         effects=tuple(one for one in due if due[one]) or (Effect.NOTHING if is_same else Effect.LIVE_CHANGE,),
         refusals=_refusals(later),
         notes=_notes(final, view, now_s),
-        new_pod=new_pod if outdated or added else None,
+        new_pod=new_pod if outdated or added or view.pods_resizable else None,
         new_claim=new_claim if needs_claim else None,
         added_members=added,
         replaced_pod=outdated[0].pod.name if outdated else "",
+        growth=_growth(final, view),
         judge_limit=partial(_shortage, final, view, outdated),
         claim_patches=_claim_patches(planned, view),
     )
@@ -117,6 +124,16 @@ def _claim_patches(planned: Plan, view: ClusterView) -> tuple[PatchClaim, ...]:
     replicas = ((shard, one) for shard in view.shards for one in shard.replicas)
     on_trial = {one.pod.claim for shard, one in replicas if is_on_trial(view, shard, one)}
     return tuple(one for one in planned.actions if isinstance(one, PatchClaim) and one.claim not in on_trial)
+
+
+def _growth(spec: ClusterSpec, view: ClusterView) -> Usage:
+    growth: Usage = defaultdict(Decimal)
+    for one in view.servers:
+        if one.is_staying and one.pod.name in view.pods_resizable:
+            before = container_usage(one.pod.resources)
+            for name, amount in container_usage(wanted_resources(spec)).items():
+                growth[name] += amount - before.get(name, 0)
+    return dict(growth)
 
 
 def _member_count(spec: ClusterSpec) -> int:
@@ -141,10 +158,11 @@ def _shortage(spec: ClusterSpec, view: ClusterView, outdated: list[Server], limi
     shards = (
         view.shards[one.shard] for one in outdated if room_bytes(spec, one.pod.memory_limit_bytes) > room
     )
-    flaw = next(filter(None, (memory_shortage(spec, one, limit) for one in shards)), None)
-    if flaw is None:
-        return ""
-    return f"The rolling update would halt. As Kubernetes admits it, a new Pod {flaw.phrase} {flaw.hint}"
+    growing = (one for one in view.shards if not one.is_leaving and len(one.staying) < spec.members_per_shard)
+    for outcome, affected in (("The rolling update would halt", shards), ("The change would stall", growing)):
+        if flaw := next(filter(None, (memory_shortage(spec, one, limit) for one in affected)), None):
+            return f"{outcome}. As Kubernetes admits it, a new Pod {flaw.phrase} {flaw.hint}"
+    return ""
 
 
 def _eviction_warning(spec: ClusterSpec, view: ClusterView) -> str:

@@ -81,6 +81,15 @@ def test_a_volume_is_compared_with_the_memory_limit(check):
     assert "volume-size" not in risks(check(sized("10Mi") | {"persistence": {"mode": "none"}}))
 
 
+@pytest.mark.parametrize(("mode", "enough_mib"), [("rdb", 256), ("aof", 384)])
+def test_a_volume_needs_room_for_every_file_of_a_full_server(check, mode, enough_mib):
+    def is_small(size_mib):
+        spec = {"resources": {"limits": {"memory": "128Mi"}}, "persistence": {"mode": mode}}
+        return "volume-size" in risks(check(spec | {"storage": {"size": f"{size_mib}Mi"}}))
+
+    assert (is_small(enough_mib - 1), is_small(enough_mib)) == (True, False)
+
+
 def test_a_disabled_default_user_needs_another_user(check):
     assert "users" in risks(check(NO_DEFAULT))
     assert "users" not in risks(check(NO_DEFAULT | {"users": [{"name": "app", "passwordSecretName": "app"}]}))
@@ -106,9 +115,9 @@ def test_a_quota_must_have_room_for_all_added_members(name, used, hard, fitting)
         {"spec": {"storageClassName": "fast", "resources": {"requests": {"storage": "1Gi"}}}}
     )
     quota = {"metadata": {"name": "all"}, "spec": {}, "status": {"hard": {name: hard}, "used": {name: used}}}
-    assert not exceeded_quota([quota], usage, fitting)
-    assert f"{name} is at {used} of {hard}" in exceeded_quota([quota], usage, fitting + 1)
-    assert not exceeded_quota([quota | {"spec": {"scopes": ["BestEffort"]}}], usage, fitting + 1)
+    assert not exceeded_quota([quota], usage, fitting, {})
+    assert f"{name} is at {used} of {hard}" in exceeded_quota([quota], usage, fitting + 1, {})
+    assert not exceeded_quota([quota | {"spec": {"scopes": ["BestEffort"]}}], usage, fitting + 1, {})
 
 
 def test_a_cache_needs_neither_volumes_nor_backups(check):

@@ -23,7 +23,7 @@ from tests.sim.life.scattered import KEYS, Scattered
 from tests.sim.life.script import Step
 from tests.sim.life.standby import Standby
 from tests.sim.life.synchronous import Synchronous
-from tests.sim.life.verdicts import Verdicts
+from tests.sim.life.verdicts import FAILED, Verdicts
 from tests.sim.life.volumes import SizedWorld
 
 if TYPE_CHECKING:
@@ -62,6 +62,7 @@ class Life:
         if self.standby is not None:
             self.scattered.remote_writer_of = self.standby.writer_of
         self.verdicts = Verdicts(cluster, self.disturbances)
+        cluster.kubernetes.on_status_write = self._check_failure
         self.earlier_layouts: list[Layout] = []  # for the step `revert`
         self.last_victim: Placed | None = None
         # The lines that the current step prints into a transcript.
@@ -128,6 +129,11 @@ class Life:
             self.verdicts.check()
         for check in filter(None, (self.copies, self.synchronous)):
             check.sample()
+
+    def _check_failure(self) -> None:
+        """Helm watches the status, so it also acts on a failure that ends before the next sample."""
+        if self.layout.may_change and self.verdicts.verdict() == FAILED:
+            self.verdicts.check()
 
     def follow(self) -> None:
         """Bring the clients, the audit and the disturbances up to date."""

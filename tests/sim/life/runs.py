@@ -150,6 +150,7 @@ LOWERED_STORIES: Final = (
     "restart then=3s, delete-pod on=replica then=4s, kill on=master",
     "drain on=replica then=8s, drain on=master",
     "quota, restart",
+    "set-replicas replicas=2 then=8s, revert",
     "revert",
 )
 LOWERED_WAITS_MS: Final = (300, 2_500, 8_000, 14_000, 14_000)

@@ -3,6 +3,7 @@
 - The operator neither replaces a member with such a Pod nor adds one, if a dry run can show the limit.
 - No requested switchover promotes such a Pod.
 - While a shard has such a Pod, the verdict is not Current.
+- A shard that has enough members without such a Pod does not stall because of it.
 - The hint for a LimitRange or a quota names no unrelated field.
 
 The simulated servers have no hard memory limit here. A real replica of that size stops its master's writes.
@@ -52,6 +53,12 @@ class SmallPods:
             raise Violation("verdict", f"Pod {small[0]} has no room for the data, but the verdict is Current")
         self._check_switchover(small)
         for blocker in cluster.blockers():
+            if (
+                blocker["reason"] == "MemberTooSmall"
+                and is_due
+                and self._needs_no_small_pod(blocker["shard"])
+            ):
+                raise Violation("verdict", f"the shard has enough other members, but stalls: {blocker}")
             is_policy = "ResourceQuota" in blocker["hint"] or "LimitRange" in blocker["hint"]
             if UNRELATED_FIELD in blocker["hint"] and (is_policy or "exceeded quota" in blocker["evidence"]):
                 raise Violation("verdict", f"a hint names a field for the fault of a policy: {blocker}")
@@ -76,6 +83,17 @@ class SmallPods:
         master = pods.get(row.get("from", ""))
         if row.get("result") == "Accepted" and row["to"] in small and master and not _is_tiny(master):
             raise Violation("replacement", f"the operator accepts a switchover to the small Pod {row['to']}")
+
+    def _needs_no_small_pod(self, shard: int) -> bool:
+        """Return whether the current generation could simply remove the shard's small Pods."""
+        cluster = self.cluster
+        if cluster.kubernetes.status.get("observedGeneration") != cluster.meta.generation:
+            return False
+        staying = [one for one in cluster.pods_of(shard) if not one.pod.is_terminating]
+        large = [one for one in staying if not _is_tiny(one) and one.pod.is_ready]
+        was_added = any(one.replicas > cluster.wanted.replicas for one in cluster.layouts)
+        has_one_revision = len({one.pod.revision for one in staying}) == 1
+        return was_added and has_one_revision and len(large) >= cluster.spec.members_per_shard
 
     def _is_lowered(self) -> bool:
         return self.cluster.wanted.memory == "none" and self.cluster.kubernetes.default_memory == TINY_MEMORY

@@ -31,6 +31,8 @@ async def objection_to_members(kube: Kube, prediction: Prediction) -> tuple[Effe
     except ApiError as error:
         if prediction.added_members or QUOTA_EXCEEDED not in error.api_message:
             raise
+        if not prediction.replaced_pod:  # A resize needs no room for another Pod.
+            return await _lack_of_room(kube, namespace, prediction, {})
         if await makes_room(kube, namespace, prediction.replaced_pod, error):
             return None
         cause = f"Removing Pod {prediction.replaced_pod} frees too little quota: {error.api_message}"
@@ -39,12 +41,8 @@ async def objection_to_members(kube: Kube, prediction: Prediction) -> tuple[Effe
     if prediction.new_claim is not None:
         usage |= claim_usage(await _admitted(kube, CLAIMS, prediction.new_claim))
     if halt := prediction.judge_limit(_memory_limit_bytes(pod)):
-        return Effect.HALTED_UPDATE, halt
-    if prediction.added_members < 2:
-        return None
-    quotas = await kube.request("GET", QUOTAS, namespace)
-    shortage = exceeded_quota(quotas["items"], usage, prediction.added_members)
-    return (Effect.REFUSAL, shortage) if shortage else None
+        return Effect.HALTED_UPDATE if prediction.replaced_pod else Effect.REFUSAL, halt
+    return await _lack_of_room(kube, namespace, prediction, usage)
 
 
 def claim_usage(claim: Json) -> Usage:
@@ -56,19 +54,31 @@ def claim_usage(claim: Json) -> Usage:
     return {**usage, **of_class, "count/persistentvolumeclaims": Decimal(1)}
 
 
-def exceeded_quota(quotas: list[Json], usage: Usage, count: int) -> str:
-    """Describe the first quota that lacks the room for `count` members. Quotas with scopes are skipped."""
+def exceeded_quota(quotas: list[Json], usage: Usage, count: int, growth: Usage) -> str:
+    """Describe the first quota without room for `count` members and the growth. Scoped quotas are skipped."""
     for quota in quotas:
         status = quota.get("status") or {}
         is_scoped = quota["spec"].get("scopes") or quota["spec"].get("scopeSelector")
         for name, hard in () if is_scoped else (status.get("hard") or {}).items():
             used = (status.get("used") or {}).get(name, "0")
-            if usage.get(name) and amount_of(used) + count * usage[name] > amount_of(hard):
+            added = count * usage.get(name, 0) + growth.get(name, 0)
+            if added > 0 and amount_of(used) + added > amount_of(hard):
+                subject = "the larger Pods" if growth.get(name) else f"{count} more members"
                 return (
-                    f"ResourceQuota {quota['metadata']['name']} has no room for {count} more members: "
+                    f"ResourceQuota {quota['metadata']['name']} has no room for {subject}: "
                     f"{name} is at {used} of {hard}. Raise the ResourceQuota."
                 )
     return ""
+
+
+async def _lack_of_room(
+    kube: Kube, namespace: str, prediction: Prediction, usage: Usage
+) -> tuple[Effect, str] | None:
+    if prediction.added_members < 2 and not prediction.growth:
+        return None
+    quotas = await kube.request("GET", QUOTAS, namespace)
+    shortage = exceeded_quota(quotas["items"], usage, prediction.added_members, prediction.growth)
+    return (Effect.REFUSAL, shortage) if shortage else None
 
 
 async def _admitted(kube: Kube, resource: Resource, manifest: Manifest) -> Json:

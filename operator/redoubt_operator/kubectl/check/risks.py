@@ -68,7 +68,10 @@ def lacks_users(spec: ClusterSpec) -> bool:
 def _has_small_volumes(spec: ClusterSpec) -> bool:
     if spec.storage is None or spec.persistence_mode is PersistenceMode.NONE:
         return False
-    return (quantity.bytes_of(spec.storage.size) or 0) < (memory_limit_bytes(spec) or 0)
+    # The data takes up to three quarters of the limit. A volume holds a snapshot and its successor, and with
+    # an AOF also the base and the increment, which grows to the size of the base.
+    limits = 3 if spec.persistence_mode is PersistenceMode.AOF else 2
+    return (quantity.bytes_of(spec.storage.size) or 0) < limits * (memory_limit_bytes(spec) or 0)
 
 
 def _keeps_data(spec: ClusterSpec) -> bool:
@@ -128,8 +131,8 @@ RISKS: Final = (
     Risk(
         "volume-size",
         _has_small_volumes,
-        "A volume is smaller than the memory limit. A server that cannot save its data rejects all writes.",
-        "Set spec.storage.size to twice the memory limit or more.",
+        "A volume may be too small for a full server. A server that cannot save its data rejects all writes.",
+        "Set spec.storage.size to twice the memory limit or more, or three times with an AOF.",
     ),
     Risk(
         "persistence",

@@ -11,6 +11,7 @@ A shard also gets one while a member moves to another node (placement/member_mov
 A member with the last working template stands in for each Pod that halts a rolling update.
 """
 
+import math
 from collections.abc import Iterable
 from typing import Final
 
@@ -251,16 +252,25 @@ def remove_surplus_member(spec: ClusterSpec, view: ClusterView, shard: Shard, dr
     draft.do(pod_deletion(victim, because, uses_eviction=is_counted), WAITING_S)
 
 
-def _surplus(spec: ClusterSpec, view: ClusterView, shard: Shard, wanted: int) -> Server | None:
-    """Choose the replica to remove. Prefer a Pod that must be replaced anyway, then the highest serial.
+def is_surplus(spec: ClusterSpec, view: ClusterView, server: Server) -> bool:
+    """Return whether a member is the next one that its shard removes."""
+    shard = view.shards[server.shard]
+    wanted = members_wanted(spec, view, shard)
+    return len(shard.staying) > wanted and _surplus(spec, view, shard, wanted) is server
 
+
+def _surplus(spec: ClusterSpec, view: ClusterView, shard: Shard, wanted: int) -> Server | None:
+    """Choose the replica to remove.
+
+    Prefer a Pod that must be replaced anyway, then the one with the least memory, then the highest serial.
     After a surge, the members that stay must cover as many zones and nodes as possible.
     """
 
-    def rank(server: Server) -> tuple[bool, int, int, int]:
+    def rank(server: Server) -> tuple[bool, float, int, int, int]:
         rest = [one for one in shard.staying if one is not server]
         zones, nodes = spread_of(view, rest) if spec.uses_surge else (0, 0)
-        return not must_be_replaced(view, server), -zones, -nodes, -server.serial
+        limit = server.pod.memory_limit_bytes or math.inf
+        return not must_be_replaced(view, server), limit, -zones, -nodes, -server.serial
 
     others = [one for one in shard.staying if one is not shard.master]
     if leaving_uid := view.move_in(shard.index).leaving_uid:

@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from decimal import Decimal
 from typing import Any, Final
 
-from redoubt_operator.model.observation import Manifest
+from redoubt_operator.model.observation import Manifest, Quantities
 from redoubt_operator.resource import quantity
 
 Usage = dict[str, Decimal]
@@ -43,6 +43,12 @@ def pod_usage(pod: Manifest) -> Usage:
         if kind == "requests":
             usage |= amounts  # In a quota, `cpu` means `requests.cpu`.
     return usage
+
+
+def container_usage(resources: Quantities) -> Usage:
+    """Return what one container counts against a quota."""
+    usage = {f"{kind}.{name}": amount_of(text) for kind, name, text in resources}
+    return usage | {name: amount_of(text) for kind, name, text in resources if kind == "requests"}
 
 
 def amount_of(text: str) -> Decimal:

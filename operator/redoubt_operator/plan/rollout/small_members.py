@@ -25,6 +25,7 @@ from redoubt_operator.plan.failover.candidates import (
     is_on_cordoned_node,
     switch_over,
 )
+from redoubt_operator.plan.members.member_count import is_surplus
 from redoubt_operator.plan.members.pod_repair import crash_reason
 from redoubt_operator.plan.rollout.member_proof import (
     flaw_of,
@@ -112,7 +113,7 @@ def report_small_members(spec: ClusterSpec, view: ClusterView, draft: Draft) -> 
     for one in view.servers:
         stays = one.is_staying and one.pod.revision == view.revision
         flaw = memory_flaw(spec, view, one) or overflow(spec, view, one)
-        if stays and flaw and one.pod.name not in view.pods_undersized:
+        if stays and flaw and one.pod.name not in view.pods_undersized and not is_surplus(spec, view, one):
             evidence = f"Pod {one.pod.name} {flaw.phrase}"
             draft.block(Blocker(BlockerReason.MEMBER_TOO_SMALL, evidence, flaw.hint, one.shard))
             return

@@ -317,6 +317,28 @@ def test_a_halt_is_predicted_only_if_a_larger_member_would_be_given_up():
     assert objection() == ""
 
 
+def test_a_small_added_replica_is_predicted():
+    world = filled(100, 256, **UNLIMITED)
+    world.edit(replicasPerShard=2)
+    judge_limit = predict(world.spec, world.origin, world.observe(), world.now_s).judge_limit
+    assert ("would stall" in judge_limit(170 * MIB), judge_limit(256 * MIB)) == (True, "")
+
+
+def test_fewer_replicas_remove_the_small_one_without_a_stall():
+    world = filled(100, 256, **UNLIMITED, replicasPerShard=2)
+    world.default_limit_mib = 170
+    replica = min(name for name, one in world.hosts.items() if one is not world.master(0))
+    world.delete(replica)
+    world.run(15)
+    small = small_member(world)
+    assert reasons(world) == ["MemberTooSmall"]
+    world.edit(replicasPerShard=1)
+    world.reconcile()
+    assert world.condition("Stalled") == "False"
+    world.converge()
+    assert small not in world.hosts.values() and min(world.limits_mib()) == 256
+
+
 @pytest.mark.parametrize(("added_keys", "is_shown"), [(2, False), (60, True)])
 def test_the_status_follows_the_memory_usage_without_a_limit(added_keys, is_shown):
     """A prediction uses the status if it cannot scrape the Pods."""
