@@ -86,7 +86,7 @@ class Cluster(ClusterRouter):
         self.failures = FailureDetector(state, self.topology, self.bus, self.gossip, self.file)
         self.membership = Membership(state, self.topology, self.bus, self.file, self.failures)
         self.roles = Roles(state, self.topology, self.file)
-        sweeper = SlotSweeper(state, self.topology)
+        sweeper = SlotSweeper(state, self.topology, self._may_be_replaced)
         self.claims = SlotClaims(state, self.topology, self.bus, self.file, self.roles, sweeper)
         self.voter = Voter(state, self.topology, self.bus, self.file)
         self.lease = WitnessLease(self.topology, self.gossip, self.file, now_ms)
@@ -137,6 +137,9 @@ class Cluster(ClusterRouter):
         self._ticked_ms = now_ms
         self._seen_changes = 0
         self._was_synced = False
+
+    def _may_be_replaced(self) -> bool:
+        return self.gate.is_closed
 
     def _migration_context(self, sweeper: SlotSweeper) -> MigrationContext:
         return MigrationContext(

@@ -5,10 +5,14 @@ replicates the DELs. Clients cannot reach the remaining keys, because routing re
 
 A slot that this node owns again before its turn is left alone. The schedule is not stored: every new master
 derives it again from its keys and the topology.
+
+A master that may have been replaced sweeps nothing. It can hear of a migration by its successor before it
+hears of that successor, and its diverged file needs the writes that those slots received meanwhile.
 """
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Final
 
 from redoubt.cluster.model.topology import Topology
@@ -25,8 +29,9 @@ KEYS_PER_TICK: Final = 300
 class SlotSweeper:
     """The slots whose keys await deletion."""
 
-    def __init__(self, state: ServerState, topology: Topology) -> None:
+    def __init__(self, state: ServerState, topology: Topology, may_be_replaced: Callable[[], bool]) -> None:
         self.state = state
+        self._may_be_replaced = may_be_replaced
         self.topology = topology
         self.mask = 0
         self.keys_removed = 0
@@ -75,7 +80,7 @@ class SlotSweeper:
         if self.state.replication.is_replica or self.state.replication.is_standby:
             self.mask = 0  # the master or the primary site replicates its DELs
             return
-        if self.state.gates & GATES_FROZEN:
+        if self._must_wait():
             return
         self.state.sites.before_sweep()
         # Granted slots may be reclaimed, even by a successor that never claimed them.
@@ -90,7 +95,10 @@ class SlotSweeper:
 
     def is_busy(self) -> bool:
         """Return whether the next tick has keys to remove."""
-        return self.mask != 0 and not self.state.gates & GATES_FROZEN
+        return self.mask != 0 and not self._must_wait()
+
+    def _must_wait(self) -> bool:
+        return self.state.gates & GATES_FROZEN != 0 or self._may_be_replaced()
 
     def _remove(self, keyspace: Keyspace, slot: int, keys_max: int) -> int:
         """Delete up to `keys_max` keys of one slot, and return the count."""
