@@ -26,6 +26,7 @@ from redoubt.maintenance.cache_estimate import CacheEstimate
 from redoubt.maintenance.field_expiry import FIELDS_PER_ACCESS, FieldExpiry
 from redoubt.maintenance.idle_memory import IdleMemory
 from redoubt.maintenance.local_writes import LocalWrites
+from redoubt.maintenance.memory.dataset_limit import lower_limit
 from redoubt.maintenance.producers import Producers
 from redoubt.state.scheduler import Backlog
 from redoubt.state.server import SESSION_BYTES
@@ -88,6 +89,8 @@ class Maintenance(MaintenanceHook):
         self.producers = Producers(state, clock_us, self._is_nearly_full)
         # Client memory at the last call of `make_room`.
         self.client_bytes = 0
+        # The hard limit's allowance for the dataset, or more while data from before a decrease remains.
+        self._accepted_bytes = 0
         self._has_ttls = False  # at the last tick
         self._expiring_count_min = 0  # since expiry fell behind
         self._skips_checks = False
@@ -127,11 +130,30 @@ class Maintenance(MaintenanceHook):
         state = self.state
         maxmemory, lowered = state.config.dataset_bytes_max(), state.memory.dataset_limit_bytes
         self.evictor.limit_bytes = min(maxmemory, lowered) if maxmemory and lowered else maxmemory or lowered
+        self._follow_accepted_data()
         self._skips_checks = not maxmemory and lowered > 0 and len(state.keyspaces) > DATABASES_PER_WRITE
         self._unchecked_writes = 0
         is_limited = self.evictor.limit_bytes > 0 or state.memory.limit_bytes > 0
         if is_limited != bool(state.gates & GATE_MEMORY):
             state.set_gate(GATE_MEMORY, is_limited)
+
+    def _follow_accepted_data(self) -> None:
+        """Keep the workers' room above the data when the allowance falls, as it does during a snapshot.
+
+        Otherwise a worker could take a job but not write it back. The room sinks as the queue drains.
+        """
+        lowered = self.state.memory.dataset_limit_bytes
+        if not lowered:
+            self._accepted_bytes = 0
+            return
+        counted = self.evictor.counted_bytes()
+        is_receiving = self.state.replication.is_replica or self.state.gates & GATE_LOADING != 0
+        before = counted if is_receiving else self._accepted_bytes or counted
+        self._accepted_bytes = max(lowered, min(before, counted))
+
+    def _full_bytes(self) -> int:
+        """Return the size above which the room for workers begins."""
+        return lower_limit(self.state.config.dataset_bytes_max(), self._accepted_bytes)
 
     def has_room(self) -> bool:
         if self.state.memory.unmeasured_bytes_left < 0:
@@ -157,15 +179,16 @@ class Maintenance(MaintenanceHook):
         return self.make_room(self.state.now_ms, is_for_command=True)
 
     def has_room_to_drain(self) -> bool:
-        limit_bytes = self.evictor.limit_bytes
+        limit_bytes = self._full_bytes()
         is_near = self.evictor.counted_bytes() <= limit_bytes + limit_bytes // DRAIN_SHARE
         return is_near and self.state.memory.can_begin_unit()
 
     def has_room_for_workers(self, is_known: bool) -> bool:
         parts = 1 if is_known else NEWCOMER_SHARE
-        limit_bytes = self.evictor.limit_bytes + self.evictor.limit_bytes // (DRAIN_SHARE * parts)
-        if lowered := self.state.memory.dataset_limit_bytes:
-            limit_bytes = min(limit_bytes, lowered + lowered // (WORKER_SHARE_AT_HARD_LIMIT * parts))
+        full_bytes = self._full_bytes()
+        limit_bytes = full_bytes + full_bytes // (DRAIN_SHARE * parts)
+        if accepted := self._accepted_bytes:
+            limit_bytes = min(limit_bytes, accepted + accepted // (WORKER_SHARE_AT_HARD_LIMIT * parts))
         return self.has_producers and self.evictor.counted_bytes() <= limit_bytes and self.has_room_to_drain()
 
     def _is_nearly_full(self) -> bool:
@@ -220,6 +243,7 @@ class Maintenance(MaintenanceHook):
                 self.evictor.note_measured(keyspace.table_bytes() - before)
             if keyspace.stamped_buckets:
                 clear_stamps(keyspace)
+        self._follow_accepted_data()
         self.producers.tick()
         self.evictor.victims.trim()
         self.estimate.tick(now_ms)

@@ -6,6 +6,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from redoubt.data.keyspace.memory import used_memory
 from redoubt.resp.replies import OK, ErrorReply
 from tests.redoubt.harness import Harness
 from tests.redoubt.maintenance.test_governor import LIMIT, server
@@ -166,3 +167,20 @@ def test_a_queue_that_only_scripts_use_leaves_its_workers_room(command, is_queue
     worker.ask(*SCRIPT, "ZREM", "delayed", "job")
     assert is_refused(worker, "EVAL", add, 0, VALUE) != is_queue
     assert is_refused(web, "EVAL", add, 0, VALUE)
+
+
+@pytest.mark.parametrize("maxmemory", [0, LIMIT // 4])
+@pytest.mark.parametrize("percent", [98, 90, 50])
+def test_a_worker_puts_jobs_back_after_the_hard_limit_has_fallen_below_the_data(maxmemory, percent):
+    """A replica reports less capacity during a snapshot."""
+    harness, _, web = server("--maxmemory", str(maxmemory))
+    harness.advance(200)
+    fill(web, "LPUSH", "jobs")
+    state, worker = harness.node.state, harness.connect(f"{WORKER}:1")
+    full_bytes = used_memory(state.keyspaces)
+    state.memory.dataset_limit_bytes = full_bytes * percent // 100
+    state.maintenance.apply_limit()
+    for _ in range(20):
+        job = worker.ask("RPOP", "jobs")
+        assert is_refused(web, "LPUSH", "jobs", VALUE) and not is_refused(worker, "LPUSH", "jobs", job)
+    assert (fill(worker, "SET", "") - 1) * len(VALUE) <= full_bytes // 100
