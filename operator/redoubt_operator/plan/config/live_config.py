@@ -78,6 +78,7 @@ def reconcile_live_config(
             one
             for one in _differences(server, with_sizes(restored | wanted, sized))
             if one.directive in wanted or one.found is not None
+            if not _must_keep_aof(view, server, one)
         ]
         # Every restarted server lacks the sized directives for a moment, which is no fault of the spec.
         differences += [one for one in found if one.directive not in sized or one.directive in restored]
@@ -170,6 +171,17 @@ def unknown_directives(spec: ClusterSpec, view: ClusterView) -> tuple[str, ...]:
         for name in sorted(spec.config)
         if name in withheld or (name in asked and any(name not in one for one in answers))
     )
+
+
+def _must_keep_aof(view: ClusterView, server: Server, one: Difference) -> bool:
+    """Return whether an AOF stays on until every shard has a master again.
+
+    The voters and failover/next_master.py conclude from a running member's AOF that a failed master has one
+    too, and therefore prefer that master to a stale replica.
+    """
+    if (one.directive, one.wanted) != ("appendonly", "no") or server.refuses_writes_for_disk:
+        return False
+    return any(shard.was_formed and not shard.is_empty and shard.master is None for shard in view.shards)
 
 
 def _lacks_peer_hostnames(one: Difference, server: Server) -> bool:

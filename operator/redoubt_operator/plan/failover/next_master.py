@@ -12,7 +12,7 @@ from typing import Final
 
 from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.conditions import SlotsCovered
-from redoubt_operator.model.observation import MemberStatus, Phase
+from redoubt_operator.model.observation import MemberStatus, Phase, Unknown
 from redoubt_operator.model.tie_breaker import State
 from redoubt_operator.model.timers import NODE_TIMEOUT_MS, RETURN_S
 from redoubt_operator.plan.core.conditions import CACHE_POLICIES, age_s, unavailable_s
@@ -344,7 +344,10 @@ def _awaited_volume(spec: ClusterSpec, view: ClusterView, shard: Shard, holder: 
     usable = (
         one for one in claims if not (one.is_terminating or one.is_blank or one.uid in view.seen.stranded)
     )
-    return next((one.name for one in usable if spec.persistence_mode is PersistenceMode.AOF), "")
+    # The master has not received a change of the spec that came after its failure.
+    configs = (one.config for one in shard.servers if not isinstance(one.config, Unknown))
+    has_aof = any(one.get("appendonly") == "yes" for one in configs)
+    return next((one.name for one in usable if has_aof or spec.persistence_mode is PersistenceMode.AOF), "")
 
 
 def _master_silent(view: ClusterView, shard: Shard, missing: int) -> Wait:
