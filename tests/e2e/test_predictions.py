@@ -129,6 +129,19 @@ def test_a_resize_needs_quota_for_every_pod(platform):
 
         settle(deployment, REPLICATED)
         refused, accepted = checked("351Mi"), checked("350Mi")
-        assert refused.returncode == 1 and "no room for the larger Pods" in refused.stdout
+        assert refused.returncode == 1 and "no room for the changed members" in refused.stdout
         assert accepted.returncode == 0 and "Effect: live change" in accepted.stdout
         assert effect_of_applying(deployment, REPLICATED | with_limit("350Mi")) == "live change"
+
+
+def test_a_quota_for_one_volume_costs_no_replica_and_allows_the_revert(platform):
+    with under_quota(platform, {"requests.storage": "1500Mi"}) as deployment:
+        spec = REPLICATED | {"update": {"surge": False}}
+        stored = spec | {"storage": {"size": "1Gi"}}
+        settle(deployment, spec)
+        ran = plugin(deployment, "check", "-f", "-", manifest=resource("demo", deployment.namespace, stored))
+        assert ran.returncode == 1 and "no room for the changed members: requests.storage" in ran.stdout
+        deployment.apply(**stored)
+        deployment.wait_until(lambda: "exceeded quota" in problems(deployment), TIMEOUT_S, "the update halts")
+        assert (len(deployment.running_pods()), deployment.condition("Ready")) == (2, "True")
+        settle(deployment, spec)

@@ -107,6 +107,10 @@ async def delete_object(
 async def dry_run_replacement(kube: Kube, action: DeletePod, replacement: Manifest) -> None:
     """Raise ApiError if the API server would reject the replacement even after the deletion."""
     namespace = replacement["metadata"]["namespace"]
+    if action.replacement_claim is not None:
+        await kube.request(
+            "POST", CLAIMS, namespace, query=[("dryRun", "All")], body=action.replacement_claim
+        )
     try:
         await kube.request("POST", PODS, namespace, query=[("dryRun", "All")], body=replacement)
     except ApiError as error:

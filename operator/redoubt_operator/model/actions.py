@@ -122,6 +122,7 @@ class DeletePod:
     uses_eviction: bool = False
     replacement: Manifest | None = field(default=None, repr=False)
     is_spare: bool = False
+    replacement_claim: Manifest | None = field(default=None, repr=False)  # If the Pod has no volume yet.
 
 
 @dataclass(frozen=True, slots=True)

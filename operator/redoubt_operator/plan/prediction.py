@@ -66,9 +66,11 @@ class Prediction:
     refusals: tuple[str, ...]
     notes: tuple[str, ...]
     new_pod: Manifest | None
-    """A Pod of the update, the resize or an added member. Its name is free, so a dry run returns the admitted Pod."""
+    """A Pod as the change would create it. Its name is free, so a dry run returns the admitted Pod."""
     new_claim: Manifest | None
     added_members: int
+    first_claims: int
+    """The number of existing members that get a volume."""
     replaced_pod: str
     """The name of a Pod that the update replaces, if there is an update."""
     growth: Usage
@@ -112,6 +114,7 @@ def predict(spec: ClusterSpec, origin: SpecOrigin, seen: Observation, now_s: flo
         new_pod=new_pod if outdated or added or view.pods_resizable else None,
         new_claim=new_claim if needs_claim else None,
         added_members=added,
+        first_claims=0 if final.storage is None else sum(not one.pod.claim for one in outdated),
         replaced_pod=outdated[0].pod.name if outdated else "",
         growth=_growth(final, view),
         judge_limit=partial(_shortage, final, view, outdated),

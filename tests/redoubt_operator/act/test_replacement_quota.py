@@ -94,7 +94,9 @@ def test_a_spare_member_is_exempt_only_from_the_quota():
 
 
 def test_check_predicts_the_halt():
-    prediction = SimpleNamespace(new_pod=NEW, added_members=0, replaced_pod="c-0-1")
+    prediction = SimpleNamespace(
+        new_pod=NEW, new_claim=None, added_members=0, growth={}, replaced_pod="c-0-1"
+    )
 
     async def objection(requested):
         async with serve(rejecting(memory(requested, "512Mi", "512Mi"))) as kube:

@@ -26,23 +26,32 @@ async def objection_to_members(kube: Kube, prediction: Prediction) -> tuple[Effe
     if prediction.new_pod is None:
         return None
     namespace = prediction.new_pod["metadata"]["namespace"]
+    usage: Usage = {}
     try:
         pod = await _admitted(kube, PODS, prediction.new_pod)
     except ApiError as error:
         if prediction.added_members or QUOTA_EXCEEDED not in error.api_message:
             raise
-        if not prediction.replaced_pod:  # A resize needs no room for another Pod.
-            return await _lack_of_room(kube, namespace, prediction, {})
-        if await makes_room(kube, namespace, prediction.replaced_pod, error):
-            return None
-        cause = f"Removing Pod {prediction.replaced_pod} frees too little quota: {error.api_message}"
-        return Effect.HALTED_UPDATE, sentences("The rolling update would halt", cause, hint_for(cause, ""))
-    usage = pod_usage(pod)
+        # A resize needs no room for another Pod.
+        if prediction.replaced_pod and not await makes_room(kube, namespace, prediction.replaced_pod, error):
+            cause = f"Removing Pod {prediction.replaced_pod} frees too little quota: {error.api_message}"
+            return Effect.HALTED_UPDATE, sentences(
+                "The rolling update would halt", cause, hint_for(cause, "")
+            )
+    else:
+        if halt := prediction.judge_limit(_memory_limit_bytes(pod)):
+            return Effect.HALTED_UPDATE if prediction.replaced_pod else Effect.REFUSAL, halt
+        usage = pod_usage(pod)
+    growth = dict(prediction.growth)
     if prediction.new_claim is not None:
-        usage |= claim_usage(await _admitted(kube, CLAIMS, prediction.new_claim))
-    if halt := prediction.judge_limit(_memory_limit_bytes(pod)):
-        return Effect.HALTED_UPDATE if prediction.replaced_pod else Effect.REFUSAL, halt
-    return await _lack_of_room(kube, namespace, prediction, usage)
+        of_claim = claim_usage(await _admitted(kube, CLAIMS, prediction.new_claim))
+        usage |= of_claim
+        growth |= {name: prediction.first_claims * amount for name, amount in of_claim.items()}
+    if prediction.added_members < 2 and not any(growth.values()):
+        return None
+    quotas = await kube.request("GET", QUOTAS, namespace)
+    shortage = exceeded_quota(quotas["items"], usage, prediction.added_members, growth)
+    return (Effect.REFUSAL, shortage) if shortage else None
 
 
 def claim_usage(claim: Json) -> Usage:
@@ -63,22 +72,12 @@ def exceeded_quota(quotas: list[Json], usage: Usage, count: int, growth: Usage) 
             used = (status.get("used") or {}).get(name, "0")
             added = count * usage.get(name, 0) + growth.get(name, 0)
             if added > 0 and amount_of(used) + added > amount_of(hard):
-                subject = "the larger Pods" if growth.get(name) else f"{count} more members"
+                subject = "the changed members" if growth.get(name) else f"{count} more members"
                 return (
                     f"ResourceQuota {quota['metadata']['name']} has no room for {subject}: "
                     f"{name} is at {used} of {hard}. Raise the ResourceQuota."
                 )
     return ""
-
-
-async def _lack_of_room(
-    kube: Kube, namespace: str, prediction: Prediction, usage: Usage
-) -> tuple[Effect, str] | None:
-    if prediction.added_members < 2 and not prediction.growth:
-        return None
-    quotas = await kube.request("GET", QUOTAS, namespace)
-    shortage = exceeded_quota(quotas["items"], usage, prediction.added_members, prediction.growth)
-    return (Effect.REFUSAL, shortage) if shortage else None
 
 
 async def _admitted(kube: Kube, resource: Resource, manifest: Manifest) -> Json:

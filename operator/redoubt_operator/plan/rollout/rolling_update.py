@@ -29,8 +29,9 @@ from redoubt_operator.plan.failover.candidates import (
     switch_over,
     why_not_caught_up,
 )
-from redoubt_operator.plan.manifests import pods
+from redoubt_operator.plan.manifests import objects, pods
 from redoubt_operator.plan.members.member_count import (
+    free_serial,
     is_outdated,
     is_resize_refused,
     members_wanted,
@@ -45,6 +46,7 @@ from redoubt_operator.plan.owned.disruption_budgets import (
     is_eviction_pending,
     why_eviction_blocked,
 )
+from redoubt_operator.plan.owned.volumes import attainable_size
 from redoubt_operator.plan.rollout.member_proof import (
     awaiting_trial,
     flaw_of,
@@ -161,7 +163,8 @@ def _update_shard(
             if victim.pod.node not in starting and _is_replaceable(spec, view, victim, draft):
                 starting.add(victim.pod.node)
                 is_spare = len(ready) > spec.replicas_per_shard
-                _remove(view, victim, draft, replacement_of(spec, view, victim), is_spare=is_spare)
+                claim = None if is_spare else _first_claim(spec, view, victim)
+                _remove(view, victim, draft, replacement_of(spec, view, victim), claim, is_spare=is_spare)
         elif granted is not None:  # Complete an interrupted eviction, which the budget already counts.
             _remove(view, granted, draft)
         elif unready := [one for one in replicas if one.pod.is_sidecar_unready]:
@@ -224,6 +227,15 @@ def replacement_of(spec: ClusterSpec, view: ClusterView, server: Server) -> Mani
     return pods.pod(spec, meta, server.shard, server.serial, claim, mounts_record=is_record_ours(view.seen))
 
 
+def _first_claim(spec: ClusterSpec, view: ClusterView, server: Server) -> Manifest | None:
+    """Return the claim that the successor of a member without a volume would add, for a dry run."""
+    shard = view.shards[server.shard]
+    if spec.storage is None or server.pod.claim or shard.unmounted:
+        return None
+    serial = free_serial(one.serial or 0 for one in (*shard.claims, *shard.retired))
+    return objects.claim(spec, view.seen.meta, shard.index, serial, attainable_size(view, shard))
+
+
 def _wait_for_budget(view: ClusterView, shard: Shard, draft: Draft, now_s: float) -> None:
     """Wait for the kubelet and the budget to report all members as ready. Add a blocker after a timeout."""
     draft.requeue(SOON_S)
@@ -246,6 +258,7 @@ def _remove(
     victim: Server,
     draft: Draft,
     replacement: Manifest | None = None,
+    claim: Manifest | None = None,
     *,
     is_spare: bool = False,
 ) -> None:
@@ -271,7 +284,9 @@ def _remove(
             f"Replacing Pod {pod.name} because a Pod template newer than version {pod.template} is approved."
         )
     deletion = pod_deletion(victim, because, uses_eviction=replacement is not None)
-    draft.do(replace(deletion, replacement=replacement, is_spare=is_spare), WAITING_S)
+    draft.do(
+        replace(deletion, replacement=replacement, replacement_claim=claim, is_spare=is_spare), WAITING_S
+    )
     for refusal in view.seen.api_refusals:
         if refusal.subject == f"Pod {pod.name}" and SECOND_BUDGET not in refusal.text:
             evidence = f"Pod {pod.name} keeps running, because its replacement is rejected: {refusal.text}"
