@@ -179,7 +179,7 @@ def compare(row: Row, program: str, options: argparse.Namespace) -> Result:
 
 def extremes(results: list[Result]) -> list[str]:
     """Return the lines of the worst and the best result of each policy."""
-    lines = []
+    lines: list[str] = []
     for policy in dict.fromkeys(one.policy for one in results):
         ranked = sorted((one for one in results if one.policy == policy), key=lambda one: one.excess)
         lines += dict.fromkeys([ranked[-1].line, ranked[0].line])

@@ -153,6 +153,11 @@ def test_a_member_that_cannot_join_is_a_blocker_until_it_joins(seed: int) -> Non
         ("rdb", "write save wipe kill", True),
         ("none", "write stop", True),
         ("none", "write save settle write kill", True),
+        ("rdb", "write aof-on write aof-off write kill", True),
+        ("rdb", "write aof-on write aof-off publish kill", False),
+        ("aof", "write aof-off write kill", True),
+        ("aof", "write aof-off kill", False),
+        ("none", "aof-on write aof-off write kill", True),
     ],
 )
 @pytest.mark.parametrize("shape", sampled(["Replicated-1-0", "Cluster-3-0"], "Replicated-1-0"))
@@ -172,6 +177,9 @@ def test_data_lost_is_raised_only_if_the_only_pod_of_a_shard_lacks_writes(
             stage.write(0)
         elif step == "settle":
             stage.world.run(500)
+        elif step in ("aof-on", "aof-off"):
+            stage.must(stage.master_of(0), "CONFIG", "SET", "appendonly", "yes" if step == "aof-on" else "no")
+            stage.world.run(2_000)
         elif step == "wipe":
             stage.pods_of(0)[0].disk.clear()
         elif step in commands:

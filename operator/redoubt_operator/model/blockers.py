@@ -274,6 +274,11 @@ class BlockerReason(DeclaredBlocker):
         "its size is unknown. The members keep their memory.",
         "Revert the change, use the limit in the hint, delete keys, or add shards.",
     )
+    AOF_NOT_WRITTEN = (
+        BlockerType("AofNotWritten", Priority.OPERATION, Stalls.YES),
+        "A member cannot write the first file of its AOF.",
+        "Raise `storage.size`, or revert `persistence.mode`.",
+    )
     VOLUME_NOT_EXPANDED = (
         BlockerType("VolumeNotExpanded", Priority.OPERATION, Stalls.YES),
         "A volume has not reached `storage.size` after 5 minutes.",

@@ -95,6 +95,8 @@ class MemberStatus:
     disk_free_bytes: int = -1  # 0 if the data directory is not writable. -1 for an older server.
     saves: int = -1  # The snapshots that this process has saved. -1 for a server without REDOUBT SAVE.
     saving: bool = False  # A background save is running or scheduled.
+    aof_pending: bool = False  # The AOF is enabled, but a restart would not load the dataset from it yet.
+    aof_error: str = ""  # Why the last attempt to write that AOF failed.
     certificate: str = ""  # The fingerprint of the certificate that the server has loaded.
     dataset_bytes: int = 0  # In memory. A snapshot is usually smaller.
     busy: bool = False  # Commands fail with BUSY.

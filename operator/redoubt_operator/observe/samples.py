@@ -41,6 +41,7 @@ SLOTS: Final = "redoubt_cluster_slots"
 SYNCED: Final = "redoubt_replica_synced"
 REPLICAS: Final = "redis_connected_slaves"
 SAVED: Final = "redis_rdb_last_bgsave_status"
+LOGS: Final = "redis_aof_enabled"
 LOGGED: Final = "redis_aof_last_write_status"
 REWRITTEN: Final = "redis_aof_last_bgrewrite_status"
 DEGRADED: Final = "redoubt_synchronous_degraded"
@@ -75,7 +76,7 @@ SERIES: Final = (
     *(USED, LIMIT, KEYS, EVICTED, EXPIRED, COMMANDS, HITS, MISSES, CLIENTS, OFFSET, SLOTS, SYNCED),
     *(SAVED, LOGGED, REWRITTEN, ERRORS, DEGRADED, BLOCKED, CLIENTS_MAX, REPLICAS, BUSY, WRITES_REFUSED),
     *(HARD_LIMIT, UNRECLAIMABLE, PRESSURE, LIMIT_EVICTED, LIMIT_REFUSED, LIMIT_WAITED, THROTTLED),
-    *(USER_CLIENTS, ESTIMATE, ESTIMATE_READS, ESTIMATE_SETTLED, IN_SYNC, SYMPTOM, EXPIRING, INSTANCE),
+    *(LOGS, USER_CLIENTS, ESTIMATE, ESTIMATE_READS, ESTIMATE_SETTLED, IN_SYNC, SYMPTOM, EXPIRING, INSTANCE),
     *LARGEST_SLOT,
     *BUSIEST_SLOT,
 )
@@ -174,7 +175,7 @@ class History:
             top_user=top_user.removeprefix(TOP_USER),
             top_user_connections=int(last.get(top_user, 0.0)),
             is_save_failed=last.get(SAVED) == 0.0,
-            is_aof_failed=0.0 in (last.get(LOGGED), last.get(REWRITTEN)),
+            is_aof_failed=last.get(LOGS) != 0.0 and 0.0 in (last.get(LOGGED), last.get(REWRITTEN)),
             memory_limit_bytes=int(last.get(HARD_LIMIT, 0.0)),
             unreclaimable_bytes=int(last.get(UNRECLAIMABLE, 0.0)),
             is_limiting_writes=last.get(PRESSURE) == PRESSURE_LIMITING,

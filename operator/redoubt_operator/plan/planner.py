@@ -59,7 +59,11 @@ from redoubt_operator.plan.failover.promotion import promote
 from redoubt_operator.plan.failover.sick_master import report_sick_master
 from redoubt_operator.plan.failover.switchover import handle_switchover_request
 from redoubt_operator.plan.failover.tie_breaker import reconcile_tie_breaker
-from redoubt_operator.plan.failover.unwritable_master import leave_failed_disk, report_busy_members
+from redoubt_operator.plan.failover.unwritable_master import (
+    leave_failed_disk,
+    report_busy_members,
+    report_unwritten_logs,
+)
 from redoubt_operator.plan.failover.voters import reconcile_voters
 from redoubt_operator.plan.members.member_count import create_missing_pods, remove_surplus_member
 from redoubt_operator.plan.members.membership import (
@@ -312,6 +316,7 @@ def _repair_shard(
     report_unjoined(view, shard, draft, now_s)
     report_sick_master(shard, draft)
     report_busy_members(shard, draft)
+    report_unwritten_logs(spec, shard, draft)
     report_deleted_volumes(shard, draft)
     label_roles(spec, shard, draft)
 

@@ -79,6 +79,8 @@ class AppendLogHook:
         self.is_on = False
         # The AOF needs the replication stream to be produced.
         self.needs_stream = False
+        # The change count at which a complete AOF was switched off, or -1. A start can still load its files.
+        self.changes_at_stop = -1
         self.is_rewriting = False  # a new base file is being written
         # The replication offset up to which all writes are durable, or -1.
         self.synced_offset = -1
@@ -108,6 +110,10 @@ class AppendLogHook:
     def is_outdated(self) -> bool:
         """Return whether a restart would load another dataset until a pending rewrite has finished."""
         return False
+
+    def status(self) -> list[tuple[str, str | int]]:
+        """Return the fields of REDOUBT STATUS that show whether the AOF has the dataset yet."""
+        return []
 
     def drop_history(self) -> bool:
         """Rewrite the AOF if its replay needs much more memory than the dataset. Return whether to wait."""

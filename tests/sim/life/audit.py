@@ -76,6 +76,7 @@ class Audit:
         self._synchronous_ms = 0  # Since when the cluster has been synchronous.
         self._replicated: set[Write] = set()
         self._witnessed: set[Write] = set()
+        self._unlogged: set[Write] = set()  # destroyed while the spec had no AOF
         self._destroyed: dict[Write, int] = {}  # with the time at which the last copy ended
         self._ended: set[object] = set()  # The processes that a disturbance has ended.
         self._last_replies: set[Write] = set()
@@ -179,6 +180,8 @@ class Audit:
             files = self._loadable_files() if missing else []
             gone = [one for one in missing if not any(one.token in data for data in files)]
             self._destroyed |= dict.fromkeys(gone, self.world.now_ms)
+            if self.cluster.wanted.persistence != "aof":
+                self._unlogged.update(gone)
 
     def _may_destroy(self) -> bool:
         """Return whether the current disturbances can destroy the last copy of a write in this spec."""
@@ -284,6 +287,8 @@ class Audit:
         is_volatile = all(one.persistence == "none" for one in self.cluster.all_layouts)
         if write is journal.acknowledged[0] and is_volatile:
             return "the shard has restarted empty"
+        if self._is_behind_marker(journal, write):
+            return "its shard has restarted from older files"
         if write in self._dropped:
             return "its master has dropped it without a restart"
         if write in self._witnessed:
@@ -292,6 +297,16 @@ class Audit:
         if not is_in_transit and any(write.token in data for _, _, data in self._diverged_files()):
             return "a diverged file has it, and it was not in transit"
         return ""
+
+    def _is_behind_marker(self, journal: Journal, write: Write) -> bool:
+        """Return whether only memory had a write, and the volumes had time to record that it was unsaved."""
+        if write not in self._unlogged or write.acknowledged_ms <= journal.moved_ms:
+            return False
+        has_volumes = self.layout.volumes == "network" and not self.cluster.may_lose_volumes()
+        has_disk_fault = any(one.disk for one in self.disturbances.history)
+        return (
+            has_volumes and not has_disk_fault and self._destroyed[write] - write.acknowledged_ms > TRANSIT_MS
+        )
 
     def _diverged_files(self) -> list[tuple[Placed, str, bytes]]:
         pods = self.cluster.kubernetes.pods.values()

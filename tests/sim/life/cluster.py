@@ -269,6 +269,8 @@ class Cluster(Managed):
             sets_limit = self.kubernetes.sets_limit[placed.pod.name]
             fields = differences(self.wanted, placed.pod, claim, config, sets_limit)
             has_template = self.kubernetes.releases[placed.pod.name] == self.wanted.template
+            if self.cluster(placed.address).state.log.is_outdated():
+                return f"the AOF of Pod {placed.pod.name} lacks the data"
             if fields := fields + ["template"] * (not has_template):
                 return f"Pod {placed.pod.name} has the previous {' and '.join(fields)}"
         return ""

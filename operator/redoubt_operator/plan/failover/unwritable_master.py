@@ -11,7 +11,7 @@ from typing import Final
 from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.condition_type import Condition
 from redoubt_operator.model.conditions import Ready
-from redoubt_operator.plan.core.draft import Blocker, Draft
+from redoubt_operator.plan.core.draft import WAITING_S, Blocker, Draft
 from redoubt_operator.plan.core.messages import named, sentences
 from redoubt_operator.plan.core.view import ClusterView, Server, Shard
 from redoubt_operator.plan.failover.candidates import (
@@ -20,6 +20,8 @@ from redoubt_operator.plan.failover.candidates import (
     is_known_to_masters,
     switch_over,
 )
+from redoubt_operator.resource.spec import ClusterSpec
+from redoubt_operator.resource.storage import PersistenceMode
 
 # The end of a script triggers no watch event.
 SCRIPT_CHECK_S: Final = 2.0
@@ -51,6 +53,22 @@ def leave_failed_disk(view: ClusterView, shard: Shard, draft: Draft) -> None:
             needs_action=not can_switch,
         )
     )
+
+
+def report_unwritten_logs(spec: ClusterSpec, shard: Shard, draft: Draft) -> None:
+    """Watch each AOF that does not have the dataset yet, and report one that cannot be written."""
+    for server in shard.staying if spec.persistence_mode is PersistenceMode.AOF else ():
+        if server.status is None or not server.status.aof_pending:
+            continue
+        draft.requeue(WAITING_S)
+        if error := server.status.aof_error:
+            evidence = f"Pod {server.pod.name} cannot write its data to the AOF: {error}"
+            hint = (
+                "If the volume is too small, raise spec.storage.size. Otherwise revert "
+                "spec.persistence.mode. Warning: until then, a restart loses the unsaved writes."
+            )
+            draft.block(Blocker(BlockerReason.AOF_NOT_WRITTEN, evidence, hint, shard.index))
+            return
 
 
 def report_busy_members(shard: Shard, draft: Draft) -> None:

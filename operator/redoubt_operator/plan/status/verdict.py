@@ -10,8 +10,9 @@ work such as a certificate renewal does not change the verdict.
 """
 
 from collections.abc import Sequence
+from typing import Final
 
-from redoubt_operator.model.actions import DeletePod, RaiseLease, RecordEvent
+from redoubt_operator.model.actions import DeletePod, RaiseLease, RecordEvent, SetConfig
 from redoubt_operator.model.blocker_type import Priority
 from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.condition_type import FALSE, TRUE, Condition
@@ -29,6 +30,8 @@ from redoubt_operator.plan.owned.volumes import expanding_claims
 from redoubt_operator.plan.rollout.maintenance import deferred_work
 from redoubt_operator.plan.sites.group import is_standby
 from redoubt_operator.resource.spec import ClusterSpec
+
+WITHOUT_FILES: Final = frozenset({("appendonly", "no"), ("save", "")})
 
 
 def with_verdict(
@@ -49,12 +52,15 @@ def with_verdict(
 
 
 def _stalled(draft: Draft) -> Condition:
-    # A rollback deletes the failed Pod in the same reconcile that still reports the Pod.
+    # A rollback deletes the failed Pod, or ends the persistence, in a reconcile that still reports the fault.
+    changes = (one for one in draft.actions if isinstance(one, SetConfig))
+    relieved = {one.shard for one in changes if not WITHOUT_FILES.isdisjoint(one.directives)}
     repairing = {one.shard for one in draft.actions if isinstance(one, DeletePod)}
     lasting = (
         one
         for one in draft.blockers
         if one.reason.type.priority is not Priority.MEMBER or one.shard not in repairing
+        if one.reason is not BlockerReason.DISK_REFUSES_WRITES or one.shard not in relieved
     )
     stalling = next((one for one in lasting if one.is_stalling), None)
     if stalling is None:
@@ -120,6 +126,8 @@ def _remaining_work(view: ClusterView, draft: Draft, conditions: Sequence[Condit
     unapplied = [one for one in conditions if CONDITIONS[one.type].tracks_spec and one.status == FALSE]
     if unapplied and not deferred_work(view, draft):
         return Reconciling.CONFIG_CHANGES(unapplied[0].message)
+    if unlogged := [one.pod.name for one in view.servers if one.status and one.status.aof_pending]:
+        return Reconciling.CONFIG_CHANGES(f"Writing the first AOF on {named('Pod', unlogged)}.")
     # The API server or a member may still refuse an action, so a planned action does not count as done.
     if not all(isinstance(one, (RecordEvent, RaiseLease, *OPTIONAL_WRITES)) for one in draft.actions):
         return Reconciling.CONFIG_CHANGES("Applying the spec.")

@@ -53,8 +53,8 @@ BACKUP_HEAD: Final = f"""# Backup API reference
 {GENERATED}
 
 This page lists every field of the `{names.BACKUP_KIND}` and `{names.SCHEDULE_KIND}` custom resources in
-`{names.API_VERSION}`. For examples, see the [backup guide](../how-to/backup.md). Defaults, durations and deprecated
-names work as in the [RedoubtCluster API](api.md).
+`{names.API_VERSION}`. For examples, see the [backup guide](../how-to/backup.md). Defaults, durations and
+deprecated names work as in the [RedoubtCluster API](api.md).
 """
 
 USER_HEAD: Final = f"""# RedoubtUser API reference
@@ -74,8 +74,8 @@ See [Object stores](object-stores.md) for the required permissions.
 
 STATUS_HEAD: Final = """## Status
 
-See [Status](status.md) for the meaning of each condition and blocker. `kubectl explain rdc.status` also describes
-the subfields of the operator's own records.
+See [Status](status.md) for the meaning of each condition and blocker. `kubectl explain rdc.status` also
+describes the subfields of the operator's own records.
 """
 
 RULES_HEAD: Final = """## Validation rules

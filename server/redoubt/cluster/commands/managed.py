@@ -164,6 +164,7 @@ def _write_status(state: ServerState) -> list[tuple[str, str | int]]:
         ("disk-refuses-writes", int(state.gates & GATE_DISK != 0)),
         ("disk-free-bytes", state.process.disk_free_bytes()),
         *state.persistence.save_status(),
+        *state.log.status(),
     ]
 
 

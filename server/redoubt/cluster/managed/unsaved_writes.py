@@ -1,11 +1,12 @@
-"""Detect, after a restart, that the loaded RDB file is older than the writes that this node accepted.
+"""Detect, after a restart, that the loaded file is older than the writes that this node accepted.
 
 A snapshot records its position in the replication stream: data epoch and offset. The first write after each
 snapshot records a later position in a small marker file. If the loaded data is behind the marker, writes were
 lost. A later snapshot passes the marker, so the marker is never deleted, not even at shutdown.
+An AOF that is switched off stays on the volume, and counts as a snapshot of that moment.
 
 A master writes the marker before acknowledging the write. A replica writes the marker at its next tick. With
-an AOF, or without any snapshot, there is nothing to detect and no marker. A failure to write the marker is
+a running AOF, or without any file, there is nothing to detect and no marker. A failure to write the marker is
 only logged: a full disk must not stop a server that holds the only copy of the data.
 
 No client waits for the disk. The event loop only writes to the page cache, which survives the process, and
@@ -105,21 +106,24 @@ class UnsavedWrites(ChangeListener):
     def _mark_last_write(self) -> None:
         is_ahead = (self.state.replication.data_epoch, self._last_write_offset) != self.position
         # Slot migrations also append to the stream, and raise the epoch, without a change to save.
-        is_unsaved = self.dump.changes_made() > self.dump.changes_saved
+        is_unsaved = self.dump.changes_made() > max(self.dump.changes_saved, self.state.log.changes_at_stop)
         if self._last_write_offset and is_ahead and is_unsaved and not self.state.replication.is_replica:
             self._write(self._last_write_offset)
 
     def _depends_on_snapshots(self) -> bool:
-        """Return whether a restart could load an RDB file."""
-        config = self.state.config
-        if config.appendonly == "yes":
+        """Return whether a restart could load a file that no longer receives the writes."""
+        state, dump = self.state, self.dump
+        # A replica's AOF begins again after each full sync, while its master has the writes.
+        if state.config.appendonly == "yes" and (state.log.is_on or state.replication.is_replica):
             return False
-        return bool(config.save) or self._started_from_files or self.dump.saves + self.dump.keys_loaded > 0
+        has_files = self._started_from_files or dump.saves + dump.keys_loaded > 0
+        return bool(state.config.save) or has_files or state.log.changes_at_stop >= 0
 
     def _mark_if_unsaved(self, offset: int) -> None:
         """Write the marker once per snapshot, including a snapshot that is still being written."""
         dump = self.dump
         saved = dump.changes_saved if dump.background is None else dump.background.changes_made
+        saved = max(saved, self.state.log.changes_at_stop)
         if saved != self._marked_changes and dump.changes_made() > saved:
             self._marked_changes = saved
             self._write(offset)

@@ -46,6 +46,7 @@ class AppendLog(AppendLogHook):
         self.writer = AofWriter(self.rewriter)
         self.loading: AofLoader | None = None
         self._is_marked_outdated = False
+        self._rewrite_error = ""  # of the last rewrite since the AOF was enabled
         self._is_switch_deferred = False  # `appendonly` has changed during a load.
         for name, act in (("appendonly", self._apply_appendonly), ("appendfsync", self._apply_appendfsync)):
             state.config.on_change(name, act)
@@ -190,6 +191,10 @@ class AppendLog(AppendLogHook):
             return False
         return self.files.stage == WAIT_REWRITE or self._is_marked_outdated or self.files.is_base_unlisted
 
+    def status(self) -> list[tuple[str, str | int]]:
+        is_pending, error = self.is_outdated(), self.files.error or self._rewrite_error
+        return [("aof-pending", int(is_pending)), ("aof-error", error if is_pending else "")]
+
     def drop_history(self) -> bool:
         if self.files.stage != ON or self.writer.is_suspended or not self.rewriter.is_ok or self.files.error:
             return False
@@ -247,6 +252,7 @@ class AppendLog(AppendLogHook):
         self.rewriter.running = None
         self.is_rewriting = False
         self.rewriter.duration_ms = now_ms - rewrite.started_ms
+        self._rewrite_error = error
         if error:
             log.warning("Background AOF rewrite failed: %s", error)
             self.rewriter.note_failure(now_ms)
@@ -291,6 +297,8 @@ class AppendLog(AppendLogHook):
         self.schedule()
 
     def _stop(self) -> None:
+        if self.is_on:
+            self.changes_at_stop = self.state.dispatcher.elements_changed
         self.rewriter.cancel()
         self.writer.current = None
         self.writer.drop_pending()
@@ -298,7 +306,7 @@ class AppendLog(AppendLogHook):
         self.rewriter.is_scheduled = False
         self.files.stage = OFF
         self.synced_offset = -1
-        self.files.error = ""
+        self.files.error = self._rewrite_error = ""
         self.state.persistence.refresh_gate()
 
     def _apply_appendfsync(self) -> str:
