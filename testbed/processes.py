@@ -3,6 +3,18 @@
 `server_process` starts Redoubt and `redis_process` starts a reference server, each on a free port with a
 temporary directory. `Connection` uses no client library, so a test sees exactly what the server sends.
 `testbed.pods` runs a `ServerProcess` with the configuration of a Pod.
+
+Use `Connection` for a real server. Each other RESP client has its own reason:
+
+- `testbed/pods/client.py` adds undecoded pipelines, so that the client is not the bottleneck.
+- `campaigns/workloads/operations.py` tells a refused command from an unknown outcome.
+- `tests/e2e/life/clients.py` starts each command at another member.
+- `tests/redoubt/harness.py` and `tests/sim/` run the server in the test process, without sockets.
+- `campaigns/soak.py` and `campaigns/node_failures/probe.py` need asyncio for many overlapping connections.
+- `bench/support/traffic/workload.py` and `bench/support/command_rows/server_process.py` run during the
+  profile-guided build, from the source distribution, which lacks `testbed/`.
+- The load generators in `bench/` count bytes or lines, because decoding would distort the measurement.
+- `devcluster/workloads/` uses redis-py, which behaves as an application and shares no code with the server.
 """
 
 from __future__ import annotations

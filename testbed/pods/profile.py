@@ -2,6 +2,14 @@
 
 The directives come from the operator's code, so every user of a profile follows a change of the defaults.
 A profile does not create the ACL users of a spec. Clients authenticate as `default`, with `PASSWORD`.
+
+The memory campaign and the drift test use the profile unchanged. The other users differ from a Pod:
+
+- The soak test has lower limits for requests and subscribers.
+- The crash campaign has no replica, so that only the AOF can restore a write, and rewrites the AOF often.
+- The tests in `tests/clients/` have a node timeout of 60 s, so that a busy machine causes no failover.
+- The suites of client libraries have the same timeout, and no password, because they do not authenticate.
+- Benchmarks with `--mode pod-cluster` or `pod-replicated` have no automatic snapshots or AOF rewrites.
 """
 
 from __future__ import annotations
