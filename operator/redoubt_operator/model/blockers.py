@@ -275,7 +275,7 @@ class BlockerReason(DeclaredBlocker):
         "Revert the change, use the limit in the hint, delete keys, or add shards.",
     )
     AOF_NOT_WRITTEN = (
-        BlockerType("AofNotWritten", Priority.OPERATION, Stalls.YES),
+        BlockerType("AofNotWritten", Priority.OPERATION, Stalls.SOMETIMES),
         "A member cannot write the first file of its AOF.",
         "Raise `storage.size`, or revert `persistence.mode`.",
     )

@@ -13,6 +13,7 @@ from redoubt_operator.model.observation import Container, ContainerState, Observ
 BACK_OFF: Final = "CrashLoopBackOff"
 PULL_BACK_OFF: Final = "ImagePullBackOff"
 OUT_OF_MEMORY: Final = "OOMKilled"
+NO_SPACE: Final = "No space left on device"
 KILLED_CODE: Final = 137  # 128 + SIGKILL
 # After SIGTERM, a server shuts down cleanly or is killed.
 EXTERNAL_EXIT_CODES: Final = frozenset({0, 143, KILLED_CODE})
@@ -83,7 +84,7 @@ def lacked_database(last: Termination | None) -> bool:
 
 def has_full_volume(last: Termination) -> bool:
     """Return whether a server exited with the operating system's text for ENOSPC."""
-    return "No space left on device" in log_tail(last)
+    return NO_SPACE in log_tail(last)
 
 
 def is_unexplained(pod: Pod) -> bool:

@@ -304,7 +304,7 @@ def _repair_shard(
         record_data_loss(shard, draft)
         assign_replicas(view, shard, shard.master, draft)
         reconcile_voters(spec, view, shard, draft)
-        leave_failed_disk(view, shard, draft)
+        leave_failed_disk(spec, view, shard, draft)
     elif exporter := next(filter(has_proof, exporters(shard)), None):
         draft.requeue(WAITING_S)
         assign_replicas(view, shard, exporter, draft)  # It needs replicas to settle its slot migration.
@@ -316,7 +316,7 @@ def _repair_shard(
     report_unjoined(view, shard, draft, now_s)
     report_sick_master(shard, draft)
     report_busy_members(shard, draft)
-    report_unwritten_logs(spec, shard, draft)
+    report_unwritten_logs(spec, view, shard, draft)
     report_deleted_volumes(shard, draft)
     label_roles(spec, shard, draft)
 

@@ -11,6 +11,7 @@ from typing import Final
 from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.condition_type import Condition
 from redoubt_operator.model.conditions import Ready
+from redoubt_operator.model.container_failures import NO_SPACE
 from redoubt_operator.plan.core.draft import WAITING_S, Blocker, Draft
 from redoubt_operator.plan.core.messages import named, sentences
 from redoubt_operator.plan.core.view import ClusterView, Server, Shard
@@ -20,6 +21,7 @@ from redoubt_operator.plan.failover.candidates import (
     is_known_to_masters,
     switch_over,
 )
+from redoubt_operator.plan.owned.volumes import is_undersized
 from redoubt_operator.resource.spec import ClusterSpec
 from redoubt_operator.resource.storage import PersistenceMode
 
@@ -29,7 +31,7 @@ SCRIPT_CHECK_S: Final = 2.0
 FREE_BYTES_MIN: Final = 1024 * 1024
 
 
-def leave_failed_disk(view: ClusterView, shard: Shard, draft: Draft) -> None:
+def leave_failed_disk(spec: ClusterSpec, view: ClusterView, shard: Shard, draft: Draft) -> None:
     """Switch over from a master whose disk stops its writes, or else report the master."""
     master = shard.master
     if master is None or master.status is None or not master.refuses_writes_for_disk:
@@ -43,6 +45,7 @@ def leave_failed_disk(view: ClusterView, shard: Shard, draft: Draft) -> None:
     hint = "If the volume is full, raise spec.storage.size. Writes resume when the server can write again."
     if candidate is None:
         hint = sentences(hint, _why_no_switchover(shard))
+    will_pass = _gets_room(spec, view, shard, master, master.status.write_error)
     draft.block(
         Blocker(
             BlockerReason.DISK_REFUSES_WRITES,
@@ -50,12 +53,12 @@ def leave_failed_disk(view: ClusterView, shard: Shard, draft: Draft) -> None:
             hint,
             shard.index,
             is_transient=can_switch,
-            needs_action=not can_switch,
+            needs_action=not can_switch and not will_pass,
         )
     )
 
 
-def report_unwritten_logs(spec: ClusterSpec, shard: Shard, draft: Draft) -> None:
+def report_unwritten_logs(spec: ClusterSpec, view: ClusterView, shard: Shard, draft: Draft) -> None:
     """Watch each AOF that does not have the dataset yet, and report one that cannot be written."""
     for server in shard.staying if spec.persistence_mode is PersistenceMode.AOF else ():
         if server.status is None or not server.status.aof_pending:
@@ -64,11 +67,15 @@ def report_unwritten_logs(spec: ClusterSpec, shard: Shard, draft: Draft) -> None
         if error := server.status.aof_error:
             evidence = f"Pod {server.pod.name} cannot write its data to the AOF: {error}"
             hint = (
-                "If the volume is too small, raise spec.storage.size. Otherwise revert "
+                "If the volume is too small, raise spec.storage.size. Otherwise revert spec.storage or "
                 "spec.persistence.mode. Warning: until then, a restart loses the unsaved writes."
             )
-            draft.block(Blocker(BlockerReason.AOF_NOT_WRITTEN, evidence, hint, shard.index))
-            return
+            lasts = not _gets_room(spec, view, shard, server, error)
+            draft.block(
+                Blocker(BlockerReason.AOF_NOT_WRITTEN, evidence, hint, shard.index, needs_action=lasts)
+            )
+            if lasts:
+                return
 
 
 def report_busy_members(shard: Shard, draft: Draft) -> None:
@@ -95,10 +102,21 @@ def masters_writable(view: ClusterView) -> Condition:
 
 
 def _has_working_disk(server: Server) -> bool:
+    return server.status is not None and not server.status.write_error and _has_room(server)
+
+
+def _has_room(server: Server) -> bool:
     status = server.status
-    if status is None or status.write_error:
-        return False
-    return status.disk_free_bytes >= status.dataset_bytes + FREE_BYTES_MIN
+    return status is not None and status.disk_free_bytes >= status.dataset_bytes + FREE_BYTES_MIN
+
+
+def _gets_room(spec: ClusterSpec, view: ClusterView, shard: Shard, server: Server, error: str) -> bool:
+    """Return whether a volume that was full is being replaced or expanded, or has room for the next attempt.
+
+    A server keeps its error until then. A replacement or an expansion that fails has its own blocker.
+    """
+    is_replaced = server.pod.name in view.pods_with_wrong_volume
+    return NO_SPACE in error and (is_replaced or is_undersized(spec, shard, server) or _has_room(server))
 
 
 def _why_no_switchover(shard: Shard) -> str:

@@ -57,6 +57,12 @@ def expanding_claims(spec: ClusterSpec, view: ClusterView) -> list[Claim]:
     ]
 
 
+def is_undersized(spec: ClusterSpec, shard: Shard, member: Server) -> bool:
+    """Return whether a member's volume has less capacity than the spec requests."""
+    sizes = (one.size_actual or one.size_requested for one in shard.claims if one.name == member.pod.claim)
+    return spec.storage is not None and any(0 < _bytes(one) < _bytes(spec.storage.size) for one in sizes)
+
+
 def provisioned_size(view: ClusterView) -> str:
     """Return `status.volumeSize`, down to which the CRD's rules let a user revert `spec.storage`.
 

@@ -23,6 +23,7 @@ def shard_of(replicas=1):
 
 def fill_disk(host):
     host.server.write_error, host.server.disk_refuses_writes = FULL, True
+    host.server.disk_free_bytes = 0
 
 
 def condition(status, type_):
@@ -60,6 +61,29 @@ def test_a_master_with_a_full_disk_hands_over_once():
     assert condition(world.status, "Stalled") == ("True", "DiskRefusesWrites")
     [blocker] = world.status["blockers"]
     assert FULL in blocker["evidence"] and "spec.storage.size" in blocker["hint"]
+
+
+@pytest.mark.parametrize(
+    ("error", "size", "free_bytes", "stalled"),
+    [
+        (FULL, "1Gi", 0, "True"),
+        (FULL, "2Gi", 0, "False"),
+        (FULL, "1Gi", 2**30, "False"),
+        ("Input/output error", "2Gi", 2**30, "True"),
+    ],
+    ids=["full", "being expanded", "has room for the next attempt", "broken"],
+)
+def test_a_disk_needs_a_person_unless_it_gets_room(error, size, free_bytes, stalled):
+    world, master = shard_of(replicas=0)
+    fill_disk(master)
+    for _ in range(5):
+        world.reconcile()
+        world.step()
+    master.server.write_error, master.server.disk_free_bytes = error, free_bytes
+    world.edit(storage={"size": size})
+    world.reconcile()
+    assert condition(world.status, "Ready") == ("False", "DiskRefusesWrites")
+    assert condition(world.status, "Stalled")[0] == stalled
 
 
 @pytest.mark.parametrize(
