@@ -15,6 +15,7 @@ import re
 from typing import Final
 
 from redoubt.data.keyspace.memory import used_memory
+from redoubt_operator.model.names import ANNOTATION_RESYNC
 from redoubt_operator.resource import quantity
 from tests.sim.kubernetes import Placed
 from tests.sim.life.audit import NOTICE_MS
@@ -28,7 +29,7 @@ from tests.sim.managed_sites import USER_PENDING
 CURRENT: Final = "Current"
 FAILED: Final = "Failed"
 IN_PROGRESS: Final = "InProgress"
-NAMES_CAUSE: Final = re.compile(r"spec\.\w+|ResourceQuota|LimitRange")
+NAMES_CAUSE: Final = re.compile(rf"spec\.\w+|ResourceQuota|LimitRange|{ANNOTATION_RESYNC}")
 # These operations add or replace Pods, but cannot keep a change from finishing.
 HARMLESS: Final = ("scale", "switch-over")
 
@@ -114,7 +115,11 @@ class Verdicts:
         lacks_quota = 0 < kubernetes.pods_max < shards * (spec.members_per_shard + needs_extra)
         cannot_hibernate = spec.hibernate and not wanted.can_hibernate
         is_tiny = wanted.memory == TINY_MEMORY or has_tiny_pods or has_tiny_volumes
-        return is_tiny or lacks_quota or cannot_hibernate or self._cannot_merge()
+        return is_tiny or lacks_quota or cannot_hibernate or self._cannot_merge() or self._needs_resync()
+
+    def _needs_resync(self) -> bool:
+        """Return whether a site asks for a resync. `Group` judges that, because it sees all sites."""
+        return any(ANNOTATION_RESYNC in one["hint"] for one in self.cluster.blockers())
 
     def _cannot_merge(self) -> bool:
         """Return whether a scale-in may lack headroom."""
