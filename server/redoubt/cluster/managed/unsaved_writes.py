@@ -15,7 +15,8 @@ thread does both. Its queue keeps the marker ahead of the rest of the snapshot.
 
 After a crash of the whole shard, the operator compares the newest copy with the markers of all members. A
 replica that shuts down saves a copy that may be past its master's marker. The master therefore moves the
-marker to its last write when it loses a replica, and once more at the next write.
+marker to its last write when it loses a replica, and once more at the next write. A promoted master starts
+without replicas, so it also marks its first write.
 
 Only managed mode uses the marker.
 """
@@ -53,7 +54,7 @@ class UnsavedWrites(ChangeListener):
         self._last_write_offset = 0
         self._replica_count = 0
         self._sync_count = 0
-        self._has_lost_replica = False
+        self._marks_next_write = False
 
     def read(self) -> None:
         """Start reading the marker that the previous process left."""
@@ -87,8 +88,8 @@ class UnsavedWrites(ChangeListener):
         """Handle a write that is about to be appended to the replication stream."""
         self._last_write_offset = self.state.replication.offset + 1
         self._mark_if_unsaved(self._last_write_offset)
-        if self._has_lost_replica:
-            self._has_lost_replica = False
+        if self._marks_next_write:
+            self._marks_next_write = False
             self._mark_last_write()
 
     def _follow_replicas(self) -> None:
@@ -98,8 +99,9 @@ class UnsavedWrites(ChangeListener):
         expected = self._replica_count + max(0, syncs - self._sync_count)
         if self.state.replication.is_replica:
             self._last_write_offset = 0  # The next stream of this node may start at a lower offset.
+            self._marks_next_write = True
         elif count < expected and self._is_watching:
-            self._has_lost_replica = True
+            self._marks_next_write = True
             self._mark_last_write()
         self._replica_count, self._sync_count = count, syncs
 
