@@ -228,7 +228,7 @@ def remove_surplus_member(spec: ClusterSpec, view: ClusterView, shard: Shard, dr
         if len(shard.staying) == wanted and len(shard.healthy_replicas) == wanted - 1:
             _delete_volumes(spec, shard, draft)
         return
-    victim = _surplus(spec, view, shard, wanted)
+    victim = next(iter(_removable(spec, view, shard, wanted)), None)
     if victim is None:
         draft.block(
             Blocker(
@@ -253,14 +253,15 @@ def remove_surplus_member(spec: ClusterSpec, view: ClusterView, shard: Shard, dr
 
 
 def is_surplus(spec: ClusterSpec, view: ClusterView, server: Server) -> bool:
-    """Return whether a member is the next one that its shard removes."""
+    """Return whether a member is among those that its shard removes."""
     shard = view.shards[server.shard]
     wanted = members_wanted(spec, view, shard)
-    return len(shard.staying) > wanted and _surplus(spec, view, shard, wanted) is server
+    excess = max(0, len(shard.staying) - wanted)
+    return server in _removable(spec, view, shard, wanted)[:excess]
 
 
-def _surplus(spec: ClusterSpec, view: ClusterView, shard: Shard, wanted: int) -> Server | None:
-    """Choose the replica to remove.
+def _removable(spec: ClusterSpec, view: ClusterView, shard: Shard, wanted: int) -> list[Server]:
+    """Return the replicas that the shard can spare, in the order of their removal.
 
     Prefer a Pod that must be replaced anyway, then the one with the least memory, then the highest serial.
     After a surge, the members that stay must cover as many zones and nodes as possible.
@@ -275,12 +276,9 @@ def _surplus(spec: ClusterSpec, view: ClusterView, shard: Shard, wanted: int) ->
     others = [one for one in shard.staying if one is not shard.master]
     if leaving_uid := view.move_in(shard.index).leaving_uid:
         others = [one for one in others if one.pod.uid == leaving_uid]
-    others.sort(key=rank)
-    for victim in others:
-        staying = [one for one in shard.healthy_replicas if one is not victim]
-        if len(staying) >= max(min(wanted - 1, 1), shard.replicas_required):
-            return victim
-    return None
+    needed = max(min(wanted - 1, 1), shard.replicas_required)
+    spare = (one for one in others if sum(each is not one for each in shard.healthy_replicas) >= needed)
+    return sorted(spare, key=rank)
 
 
 def spread_of(view: ClusterView, servers: Iterable[Server]) -> tuple[int, int]:
