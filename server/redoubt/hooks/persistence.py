@@ -42,6 +42,9 @@ class PersistenceHook:
     def outdate_file(self) -> None:
         """Schedule a save if a restart would load the RDB file, which lacks a change other than a write."""
 
+    def begin_snapshots(self) -> None:
+        """Save at once if snapshots have become the only persistence, and report that save as pending."""
+
     def save_status(self) -> list[tuple[str, str | int]]:
         """Return the fields of REDOUBT STATUS that show the progress of `save_soon`."""
         return []
@@ -114,6 +117,13 @@ class AppendLogHook:
     def status(self) -> list[tuple[str, str | int]]:
         """Return the fields of REDOUBT STATUS that show whether the AOF has the dataset yet."""
         return []
+
+    def snapshot_saved(self, changes_made: int) -> None:
+        """Handle a new RDB file that includes the first `changes_made` changes."""
+
+    def make_room(self, error: str, dump_path: str) -> bool:
+        """Remove an RDB file that a disabled AOF makes redundant, if that can end this error of a save."""
+        return False
 
     def drop_history(self) -> bool:
         """Rewrite the AOF if its replay needs much more memory than the dataset. Return whether to wait."""

@@ -194,6 +194,17 @@ def test_a_failed_bgsave_is_retried_while_it_blocks_writes():
     assert client.ask("SET", "a", "1") == OK
 
 
+@pytest.mark.parametrize("directive", [("save", ""), ("stop-writes-on-bgsave-error", "no")])
+def test_writes_resume_with_the_directive_that_allows_them(directive):
+    node = Harness("--save", "3600", "1")
+    client = node.connect()
+    node.disk_error = "No space left on device"
+    client.ask("BGSAVE")
+    node.advance(100)
+    assert client.ask("SET", "a", "1").text.startswith(MISCONF)
+    assert [client.ask("CONFIG", "SET", *directive), client.ask("SET", "a", "1")] == [OK, OK]
+
+
 def test_save_answers_with_the_error_of_the_disk():
     node = Harness()
     node.disk_error = "No space left on device"

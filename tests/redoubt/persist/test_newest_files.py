@@ -10,7 +10,7 @@ from itertools import product
 
 import pytest
 
-from redoubt.interfaces import Effect, SaveFile
+from redoubt.interfaces import Effect, RemoveFile, SaveFile, WriteFile
 from redoubt.resp.replies import OK
 from testbed.preloaded import server_process
 from testbed.process_cluster import ask
@@ -29,7 +29,7 @@ class Process(Harness):
 
     def __init__(self, files: Files, mode: str, is_managed: bool, number: int) -> None:
         appendonly, save = MODES[mode]
-        self.disks: list[Files] = []  # What a crash would have left after each replaced file.
+        self.disks: list[Files] = []  # What a crash would have left after each replaced or removed file.
         words = (
             "--appendonly",
             appendonly,
@@ -45,7 +45,7 @@ class Process(Harness):
 
     def fulfil(self, effect: Effect) -> None:
         super().fulfil(effect)
-        if isinstance(effect, SaveFile):
+        if isinstance(effect, SaveFile | RemoveFile):
             self.disks.append(dict(self.files))
 
     def _become_master(self) -> None:
@@ -156,6 +156,55 @@ def test_a_crash_while_a_new_aof_replaces_the_old_one_loses_nothing(mode):
     for disk in process.disks:
         assert version_in(Process(disk, "aof", True, 4)) == 2
     assert len([path for path in process.files if path.startswith(AOF)]) == 3
+
+
+class Cramped(Process):
+    """A process whose disk has room for a new snapshot only without the previous one."""
+
+    is_cramped = False
+
+    def fulfil(self, effect: Effect) -> None:
+        is_refused = isinstance(effect, WriteFile) and effect.path == DUMP and DUMP in self.files
+        self.disk_error = "No space left on device" if self.is_cramped and is_refused else ""
+        super().fulfil(effect)
+
+
+@pytest.mark.parametrize("is_cramped", [False, True], ids=["roomy", "cramped"])
+@pytest.mark.parametrize("restarts", [False, True], ids=["live", "restart"])
+def test_a_snapshot_replaces_the_disabled_aof_of_a_member(is_cramped, restarts):
+    process = Cramped({}, "aof", True, 1)
+    process.write(1)
+    process.end("save and crash")
+    process.write(2)
+    if restarts:
+        process = Cramped(process.files, "rdb", True, 2)
+    process.is_cramped, process.disks = is_cramped, []
+    if restarts:
+        process.client.ask("BGSAVE")
+    process.change("rdb")
+    assert (stored(process.files, DUMP), stored(process.files, AOF)) == (2, 0)
+    assert not process.node.state.persistence.write_error()
+    assert any(DUMP not in disk for disk in process.disks) == is_cramped
+    for disk in process.disks:
+        assert version_in(Process(disk, "rdb", True, 3)) == 2
+
+
+def test_the_rdb_file_stays_if_the_aof_lacks_its_writes():
+    process = Cramped(with_newer_dump(False), "rdb", True, 3)
+    process.is_cramped = True
+    process.client.ask("BGSAVE")
+    process.advance(500)
+    assert process.node.state.persistence.write_error()
+    assert (stored(process.files, DUMP), stored(process.files, AOF)) == (2, 1)
+
+
+def test_a_standalone_server_keeps_a_disabled_aof():
+    process = Process({}, "aof", False, 1)
+    process.write(1)
+    process.change("rdb")
+    process.end("save and crash")
+    process.advance(500)
+    assert stored(process.files, AOF) == 1
 
 
 def test_a_standalone_server_warns_and_keeps_one_copy_however_often_it_starts(caplog):

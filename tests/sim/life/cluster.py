@@ -144,6 +144,7 @@ class Cluster(Managed):
             **layout.spec(),
         }
         self.meta, self.edited_ms = META, world.now_ms
+        self._begin_snapshots: list[object] = []  # The processes that ran during the change to snapshots.
         self.random = Random(f"machines {layout.seed}")
         self.zones: dict[str, str] = {}
         for zone in layout.zones:
@@ -245,6 +246,9 @@ class Cluster(Managed):
             fields["shards"] = 1
         if not self.edit(replicasPerShard=layout.replicas, **fields):
             return False
+        if layout.persistence != self.wanted.persistence:
+            hosts = (self.world.hosts.get(one) for one in self.addresses() if layout.persistence == "rdb")
+            self._begin_snapshots = [one.node for one in hosts if one is not None and one.node is not None]
         self.wanted = layout
         self.layouts.append(layout)
         self.all_layouts.append(layout)
@@ -271,6 +275,9 @@ class Cluster(Managed):
             has_template = self.kubernetes.releases[placed.pod.name] == self.wanted.template
             if self.cluster(placed.address).state.log.is_outdated():
                 return f"the AOF of Pod {placed.pod.name} lacks the data"
+            has_snapshot = any(path.endswith("/dump.rdb") for path in placed.disk)
+            if self.world.hosts[placed.address].node in self._begin_snapshots and not has_snapshot:
+                return f"Pod {placed.pod.name} has no snapshot"
             if fields := fields + ["template"] * (not has_template):
                 return f"Pod {placed.pod.name} has the previous {' and '.join(fields)}"
         return ""

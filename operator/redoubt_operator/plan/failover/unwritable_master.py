@@ -59,7 +59,9 @@ def leave_failed_disk(spec: ClusterSpec, view: ClusterView, shard: Shard, draft:
 
 
 def report_unwritten_logs(spec: ClusterSpec, view: ClusterView, shard: Shard, draft: Draft) -> None:
-    """Watch each AOF that does not have the dataset yet, and report one that cannot be written."""
+    """Watch the first files of a new persistence mode, and report an AOF that cannot be written."""
+    if any(one.status is not None and one.status.rdb_pending for one in shard.servers):
+        draft.requeue(WAITING_S)
     for server in shard.staying if spec.persistence_mode is PersistenceMode.AOF else ():
         if server.status is None or not server.status.aof_pending:
             continue

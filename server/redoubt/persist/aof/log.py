@@ -22,6 +22,7 @@ from redoubt.command_table.gates import GATE_LOADING
 from redoubt.hooks.persistence import AppendLogHook
 from redoubt.interfaces import AppendFile, CloseFile, FileJob, SaveFile
 from redoubt.persist.aof.files import OFF, ON, RETRY_MS, WAIT_REWRITE, AofFiles
+from redoubt.persist.aof.leftover import Leftover
 from redoubt.persist.aof.load import AofLoader
 from redoubt.persist.aof.rewrite import BaseFileWrite, Rewrite, Rewriter, begin_base
 from redoubt.persist.aof.writer import SYNC_PERIOD_MS, AofWriter, Creation
@@ -45,6 +46,8 @@ class AppendLog(AppendLogHook):
         self.rewriter = Rewriter(self.files, self)
         self.writer = AofWriter(self.rewriter)
         self.loading: AofLoader | None = None
+        self._leftover: Leftover | None = None
+        self._dump_offset = -1  # The replication offset when the last save ended.
         self._is_marked_outdated = False
         self._rewrite_error = ""  # of the last rewrite since the AOF was enabled
         self._is_switch_deferred = False  # `appendonly` has changed during a load.
@@ -80,7 +83,8 @@ class AppendLog(AppendLogHook):
         state.persistence.loaded_from_aof(load.keys_loaded, now_ms)
         state.replication.restore(load.position(), now_ms)
         if state.config.appendonly != "yes":
-            return  # The files stay the newest until a snapshot passes them.
+            self._leave_files(True)  # They stay the newest until a snapshot passes them.
+            return
         if load.increment is None:
             if load.base_cut_at >= 0 and self.files.manifest.base is not None:
                 job = BaseFileWrite(self.rewriter, "Error truncating the incomplete end of the AOF base file")
@@ -112,7 +116,10 @@ class AppendLog(AppendLogHook):
 
     def dataset_loaded(self, now_ms: int) -> None:
         """Start the AOF with a base file of the loaded dataset, before the first command is served."""
-        if self.state.config.appendonly != "yes" or self.files.stage != OFF:
+        if self.files.stage != OFF:
+            return
+        if self.state.config.appendonly != "yes":
+            self._leave_files(False)
             return
         self.files.manifest = self.files.manifest.successor()
         self.writer.begin_increment()
@@ -129,7 +136,7 @@ class AppendLog(AppendLogHook):
         self.files.save_manifest()
 
     def _start(self, now_ms: int) -> None:
-        self.files.stage = ON
+        self.files.stage, self._leftover = ON, None
         self.is_on = self.needs_stream = True
         self.writer.synced_ms = now_ms
         self.state.replication.aof_started()
@@ -194,6 +201,14 @@ class AppendLog(AppendLogHook):
     def status(self) -> list[tuple[str, str | int]]:
         is_pending, error = self.is_outdated(), self.files.error or self._rewrite_error
         return [("aof-pending", int(is_pending)), ("aof-error", error if is_pending else "")]
+
+    def snapshot_saved(self, changes_made: int) -> None:
+        self._dump_offset = self.state.replication.offset
+        if self._leftover is not None and self._leftover.snapshot_saved(changes_made):
+            self._leftover = None
+
+    def make_room(self, error: str, dump_path: str) -> bool:
+        return self._leftover is not None and self._leftover.make_room(error, dump_path)
 
     def drop_history(self) -> bool:
         if self.files.stage != ON or self.writer.is_suspended or not self.rewriter.is_ok or self.files.error:
@@ -283,13 +298,24 @@ class AppendLog(AppendLogHook):
             if self.files.stage == OFF:
                 self._start_first_rewrite()
         elif self.files.stage != OFF:
+            files = self.files
+            is_unreliable = files.is_damaged or files.is_manifest_stale or self._is_marked_outdated
+            is_complete = files.stage == ON and not is_unreliable and not self.writer.is_suspended
+            self._leave_files(is_complete and self._dump_offset <= self.writer.written_offset)
             self.close(self.state.now_ms)
             self._stop()
+            if self.state.config.await_role:
+                self.state.persistence.begin_snapshots()
         return ""
+
+    def _leave_files(self, covers_dump: bool) -> None:
+        manifest = self.files.manifest
+        if self.state.config.await_role and (manifest.file_names() or manifest.history):
+            self._leftover = Leftover(self.files, covers_dump)
 
     def _start_first_rewrite(self) -> None:
         """Enable the AOF on a running server. The first base file replaces any existing files."""
-        self.files.stage = WAIT_REWRITE
+        self.files.stage, self._leftover = WAIT_REWRITE, None
         self.files.data_directory = self.state.config.dir
         self.files.manifest = self.files.manifest.successor()
         self.needs_stream = True

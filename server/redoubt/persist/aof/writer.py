@@ -56,7 +56,7 @@ class AofWriter:
         self.pending: list[bytes] = []
         self.pending_bytes = 0
         self._pending_offset = 0  # the replication offset at the end of `pending`
-        self._written_offset = -1
+        self.written_offset = -1
         self._position: tuple[str, bool, int] = ("", False, 0)  # the content of the last position annotation
         self._stamped_s = 0
         self.is_syncing = False
@@ -154,7 +154,7 @@ class AofWriter:
         else:
             self._closed_at = job.at + job.size_bytes
         self.files.size += job.size_bytes
-        self._written_offset = job.offset
+        self.written_offset = job.offset
         if job.is_synced:
             self.synced_ms = now_ms
             self._is_unsynced = False
@@ -176,9 +176,7 @@ class AofWriter:
         self.log.fsync_began_ms = now_ms
         self._is_unsynced = False
         self.synced_ms = now_ms
-        self.state.effects.append(
-            SyncFile(Sync(self, self._written_offset), self.files.path_of(self.current))
-        )
+        self.state.effects.append(SyncFile(Sync(self, self.written_offset), self.files.path_of(self.current)))
 
     def synced(self, offset: int, error: str, now_ms: int) -> None:
         """Handle the outcome of an fsync. After a failure, only a new base file is reliable."""
@@ -230,7 +228,7 @@ class AofWriter:
             self._revert_to(entry, self._closed_at)
             self.rewriter.mark_damaged("Can't persist AOF for fsync error", error)
         else:
-            self._mark_durable(self._written_offset)
+            self._mark_durable(self.written_offset)
 
     def forget_increment(self) -> None:
         """Remove an incremental file that never entered the manifest."""

@@ -66,6 +66,19 @@ class DumpFile(PersistenceHook):
         self.copied_bytes = 0
         self.keys_loaded = 0
         self.keys_expired_at_load = 0
+        # A member has changed to snapshots, and the outcome of the first one is not known yet.
+        self._is_first_pending = False
+        self._has_save_points = bool(state.config.save)
+        for name in ("save", "stop-writes-on-bgsave-error"):
+            state.config.on_change(name, self._apply_config)
+
+    def _apply_config(self) -> str:
+        had_save_points, self._has_save_points = self._has_save_points, bool(self.state.config.save)
+        if self.state.config.await_role and had_save_points != self._has_save_points:
+            self.set_save_error("")  # No later save would clear an error of the previous mode.
+            self.begin_snapshots()
+        self.refresh_gate()
+        return ""
 
     def path(self) -> str:
         return f"{self.state.config.dir}/{self.state.config.dbfilename}"
@@ -164,8 +177,14 @@ class DumpFile(PersistenceHook):
         if self.state.config.save and self.state.config.appendonly != "yes":
             self.is_scheduled = True
 
+    def begin_snapshots(self) -> None:
+        self.outdate_file()
+        self._is_first_pending = self.is_scheduled
+
     def save_status(self) -> list[tuple[str, str | int]]:
-        return [("saves", self.saves), ("saving", int(self.is_scheduled or self.is_saving()))]
+        is_saving = self.is_scheduled or self.is_saving()
+        is_pending = self._is_first_pending and is_saving
+        return [("saves", self.saves), ("saving", int(is_saving)), ("rdb-pending", int(is_pending))]
 
     def background_ended(self, save: BackgroundSave, error: str, now_ms: int) -> None:
         """Record the outcome of a background save, unless the save was cancelled earlier."""
@@ -176,6 +195,8 @@ class DumpFile(PersistenceHook):
         self.copied_bytes = save.private_bytes_max if isinstance(save, ForkedSave) else 0
         if error == CANCELLED:
             log.warning("Background saving %s", error)
+        elif error and self.state.log.make_room(error, self.path()):
+            self.is_scheduled = True
         elif error:
             log.warning("Background saving error: %s", error)
             self.set_save_error(error)
@@ -213,11 +234,13 @@ class DumpFile(PersistenceHook):
         self.saved_ms = now_ms
         self.changes_saved, self._swept_saved = changes_made, self._swept_at_save
         self.saves += 1
+        self.state.log.snapshot_saved(changes_made)
         self.set_save_error("")
 
     def set_save_error(self, error: str) -> None:
         """Record the last save's error, and update the disk gate."""
         self.save_error = error
+        self._is_first_pending = self._is_first_pending and self.is_scheduled
         self.consecutive_failures = self.consecutive_failures + 1 if error else 0
         self.refresh_gate()
 
