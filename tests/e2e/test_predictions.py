@@ -145,3 +145,13 @@ def test_a_quota_for_one_volume_costs_no_replica_and_allows_the_revert(platform)
         deployment.wait_until(lambda: "exceeded quota" in problems(deployment), TIMEOUT_S, "the update halts")
         assert (len(deployment.running_pods()), deployment.condition("Ready")) == (2, "True")
         settle(deployment, spec)
+
+
+def test_an_update_without_a_replica_needs_quota_for_a_temporary_member(platform):
+    with under_quota(platform, {"pods": "1"}) as deployment:
+        spec = REPLICATED | {"replicasPerShard": 0}
+        labeled = spec | {"podTemplate": {"labels": {"team": "shop"}}}
+        settle(deployment, spec)
+        ran = plugin(deployment, "check", "-f", "-", manifest=resource("demo", deployment.namespace, labeled))
+        assert ran.returncode == 1 and "no room for the temporary member" in ran.stdout
+        assert effect_of_applying(deployment, labeled) == "refusal"

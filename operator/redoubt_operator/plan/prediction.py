@@ -24,7 +24,7 @@ from redoubt_operator.plan.config.member_memory import data_bytes, room_bytes
 from redoubt_operator.plan.core.conditions import CACHE_POLICIES, previous_condition
 from redoubt_operator.plan.core.draft import Draft
 from redoubt_operator.plan.core.messages import sentences
-from redoubt_operator.plan.core.view import ClusterView, Server
+from redoubt_operator.plan.core.view import ClusterView, Server, Shard
 from redoubt_operator.plan.core.view_builder import build_view
 from redoubt_operator.plan.manifests import objects, pods
 from redoubt_operator.plan.manifests.pod_resources import wanted_resources
@@ -69,6 +69,8 @@ class Prediction:
     """A Pod as the change would create it. Its name is free, so a dry run returns the admitted Pod."""
     new_claim: Manifest | None
     added_members: int
+    needs_temporary_member: bool
+    """Whether a shard must add a member before the update can replace one."""
     first_claims: int
     """The number of existing members that get a volume."""
     replaced_pod: str
@@ -106,7 +108,9 @@ def predict(spec: ClusterSpec, origin: SpecOrigin, seen: Observation, now_s: flo
         0 if spec.hibernate else max(0, _member_count(final) - sum(one.is_staying for one in view.servers))
     )
     new_pod, new_claim = _new_member(final, view)
-    needs_claim = added > sum(len(one.unmounted) for one in view.shards) or bool(view.pods_with_wrong_volume)
+    needs_temporary_member = any(_lacks_spare(final, view.shards[one.shard]) for one in outdated)
+    needs_volume = needs_temporary_member or bool(view.pods_with_wrong_volume)
+    needs_claim = added > sum(len(one.unmounted) for one in view.shards) or needs_volume
     return Prediction(
         effects=tuple(one for one in due if due[one]) or (Effect.NOTHING if is_same else Effect.LIVE_CHANGE,),
         refusals=_refusals(later),
@@ -114,12 +118,18 @@ def predict(spec: ClusterSpec, origin: SpecOrigin, seen: Observation, now_s: flo
         new_pod=new_pod if outdated or added or view.pods_resizable else None,
         new_claim=new_claim if needs_claim else None,
         added_members=added,
+        needs_temporary_member=needs_temporary_member,
         first_claims=0 if final.storage is None else sum(not one.pod.claim for one in outdated),
         replaced_pod=outdated[0].pod.name if outdated else "",
         growth=_growth(final, view),
         judge_limit=partial(_shortage, final, view, outdated),
         claim_patches=_claim_patches(planned, view),
     )
+
+
+def _lacks_spare(spec: ClusterSpec, shard: Shard) -> bool:
+    """Return whether a shard stops its writes without any one of its members."""
+    return len(shard.staying) <= 1 + (spec.durability.replicas if spec.durability.is_synchronous else 0)
 
 
 def _claim_patches(planned: Plan, view: ClusterView) -> tuple[PatchClaim, ...]:

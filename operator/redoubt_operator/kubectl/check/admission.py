@@ -32,12 +32,13 @@ async def objection_to_members(kube: Kube, prediction: Prediction) -> tuple[Effe
     except ApiError as error:
         if prediction.added_members or QUOTA_EXCEEDED not in error.api_message:
             raise
+        if prediction.needs_temporary_member:
+            cause = f"The quota has no room for the temporary member that it needs: {error.api_message}"
+            return _halted_update(cause)
         # A resize needs no room for another Pod.
         if prediction.replaced_pod and not await makes_room(kube, namespace, prediction.replaced_pod, error):
             cause = f"Removing Pod {prediction.replaced_pod} frees too little quota: {error.api_message}"
-            return Effect.HALTED_UPDATE, sentences(
-                "The rolling update would halt", cause, hint_for(cause, "")
-            )
+            return _halted_update(cause)
     else:
         if halt := prediction.judge_limit(_memory_limit_bytes(pod)):
             return Effect.HALTED_UPDATE if prediction.replaced_pod else Effect.REFUSAL, halt
@@ -52,6 +53,10 @@ async def objection_to_members(kube: Kube, prediction: Prediction) -> tuple[Effe
     quotas = await kube.request("GET", QUOTAS, namespace)
     shortage = exceeded_quota(quotas["items"], usage, prediction.added_members, growth)
     return (Effect.REFUSAL, shortage) if shortage else None
+
+
+def _halted_update(cause: str) -> tuple[Effect, str]:
+    return Effect.HALTED_UPDATE, sentences("The rolling update would halt", cause, hint_for(cause, ""))
 
 
 def claim_usage(claim: Json) -> Usage:
