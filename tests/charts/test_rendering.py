@@ -106,6 +106,13 @@ def test_the_cluster_chart_renders_each_sample(render: Render, sample: Any) -> N
     assert comparable(rendered) == comparable([manifest])
 
 
+def test_names_that_look_like_other_yaml_types_stay_strings(render: Render) -> None:
+    rendered = render(CLUSTER_CHART, "no", "2027", networkPolicy={"enabled": True})
+    assert [(one["metadata"]["name"], one["metadata"]["namespace"]) for one in rendered] == [
+        ("no", "2027")
+    ] * 2
+
+
 def test_the_policy_of_the_bus_is_the_same_from_chart_and_manifest(render: Render) -> None:
     values = {"networkPolicy": {"clusterNamespaces": ["shop"]}}
     charted = comparable(render(OPERATOR_CHART, "redoubt-operator", **values))

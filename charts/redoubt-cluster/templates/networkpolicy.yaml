@@ -4,8 +4,8 @@
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
-  name: {{ $name }}
-  namespace: {{ .Release.Namespace }}
+  name: {{ $name | quote }}
+  namespace: {{ .Release.Namespace | quote }}
   labels:
     app.kubernetes.io/managed-by: {{ .Release.Service }}
     helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
@@ -15,14 +15,14 @@ metadata:
 spec:
   podSelector:
     matchLabels:
-      redoubt.dev/cluster: {{ $name }}
+      redoubt.dev/cluster: {{ $name | quote }}
   policyTypes: [Ingress]
   ingress:
     # Allow replication and cluster bus traffic between the cluster's Pods.
     - from:
         - podSelector:
             matchLabels:
-              redoubt.dev/cluster: {{ $name }}
+              redoubt.dev/cluster: {{ $name | quote }}
     - ports: {{- toYaml $ports.clients | nindent 8 }}
         {{- if hasKey (.Values.network | default dict) "stableAddresses" }}
         {{- toYaml $ports.stableAddresses | nindent 8 }}

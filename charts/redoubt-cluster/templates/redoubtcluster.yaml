@@ -1,8 +1,8 @@
 apiVersion: redoubt.dev/v1alpha1
 kind: RedoubtCluster
 metadata:
-  name: {{ .Values.name | default .Release.Name }}
-  namespace: {{ .Release.Namespace }}
+  name: {{ .Values.name | default .Release.Name | quote }}
+  namespace: {{ .Release.Namespace | quote }}
   labels:
     app.kubernetes.io/managed-by: {{ .Release.Service }}
     helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
