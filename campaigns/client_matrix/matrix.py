@@ -59,7 +59,7 @@ class Matrix:
             for language in {VARIANTS[one] for one in self._libraries}
         }
 
-    def add_cluster(self, spec: Mapping[str, Any], paces: Iterable[str] = PAUSES_S) -> Deployment:
+    def add_cluster(self, spec: Mapping[str, Any]) -> Deployment:
         """Create a cluster, with one client for each library and pace."""
         topology, has_tls = spec["topology"], "tls" in spec
         deployment = Deployment(self._platform, f"matrix-{topology.lower()}{'-tls' if has_tls else ''}")
@@ -76,7 +76,7 @@ class Matrix:
             raise RuntimeError(f"{deployment.name} has no stable addresses: {blockers}")
         self.clusters[deployment] = [
             Application(Cell(library, topology, has_tls, pace), self._drivers[VARIANTS[library]], settings)
-            for pace in paces
+            for pace in PAUSES_S
             for library in self._libraries
         ]
         return deployment

@@ -1,6 +1,6 @@
-"""A short client matrix: all eight libraries as writers, without TLS. The campaign runs the rest.
+"""A short client matrix: all eight libraries as writers and publishers, without TLS.
 
-The machine is shared with other tests, so this module does not judge how long a write takes.
+The campaign runs the rest. Other tests share the machine, so this module does not judge durations.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ def matrix(platform: Platform) -> Iterator[Matrix]:
     with ExitStack() as resources:
         made = Matrix(platform, LANGUAGES, resources)
         for spec in (sharded, spec_of("Replicated")):
-            made.add_cluster(spec, paces=("busy", "occasional", "idle"))
+            made.add_cluster(spec)
         yield made
 
 
