@@ -95,7 +95,12 @@ def test_a_spare_member_is_exempt_only_from_the_quota():
 
 def test_check_predicts_the_halt():
     prediction = SimpleNamespace(
-        new_pod=NEW, new_claim=None, added_members=0, growth={}, replaced_pod="c-0-1"
+        new_pod=NEW,
+        new_claim=None,
+        added_members=0,
+        growth={},
+        replaced_pod="c-0-1",
+        needs_temporary_member=False,
     )
 
     async def objection(requested):
@@ -105,3 +110,6 @@ def test_check_predicts_the_halt():
     assert run(objection("256Mi")) is None
     effect, text = run(objection("384Mi"))
     assert effect is Effect.HALTED_UPDATE and "Raise the ResourceQuota" in text
+    prediction.needs_temporary_member = True
+    effect, text = run(objection("256Mi"))
+    assert effect is Effect.HALTED_UPDATE and "no room for the temporary member" in text
