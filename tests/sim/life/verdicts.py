@@ -41,6 +41,7 @@ class Verdicts:
         self.cluster, self.disturbances, self.world = cluster, disturbances, cluster.world
         self._judged: set[tuple[str, int, str]] = set()
         self._obstructed_ms = -NEVER  # When the change last had a reason to fail.
+        self._hibernating_ms = -NEVER  # When the spec last requested hibernation.
         self._small_pods = SmallPods(cluster)
         cluster.kubernetes.on_operator_deletion = self._check_deletion
         cluster.kubernetes.on_operator_creation = self._small_pods.check_creation
@@ -77,6 +78,8 @@ class Verdicts:
         cluster, verdict = self.cluster, self.verdict()
         if self.faults() or self._cannot_finish():
             self._obstructed_ms = self.world.now_ms
+        if cluster.spec.hibernate:
+            self._hibernating_ms = self.world.now_ms
         # A small Pod keeps a fault unsettled, so only the faults that last count here.
         is_disturbed = any(one.effect is not Effect.PLANNED for one in self.disturbances.active())
         is_due = not is_disturbed and self.disturbances.is_operator_working()
@@ -131,7 +134,7 @@ class Verdicts:
 
     def _check_deletion(self, placed: Placed) -> None:
         cluster, shard = self.cluster, placed.pod.shard or 0
-        if cluster.spec.hibernate or shard >= cluster.shards:
+        if self._may_hibernate() or shard >= cluster.shards:
             return
         self._small_pods.check_deletion(placed)
         if not cluster.is_running(placed.address):
@@ -142,6 +145,11 @@ class Verdicts:
         if is_large and is_last and placed.pod.node not in cluster.cordoned:
             message = f"the operator deletes Pod {placed.pod.name}, the last member with room for the data"
             raise Violation("replacement", message)
+
+    def _may_hibernate(self) -> bool:
+        """A paused leader can still act on a request that the spec has withdrawn meanwhile."""
+        pauses = (one for one in self.faults() if one.step.name == "pause-leader")
+        return self.cluster.spec.hibernate or any(one.began_ms <= self._hibernating_ms for one in pauses)
 
     def _is_roomy(self, placed: Placed) -> bool:
         claim, _ = self.cluster.kubernetes.volumes.get(placed.pod.claim, (None, None))
