@@ -43,7 +43,7 @@ class PersistenceHook:
         """Schedule a save if a restart would load the RDB file, which lacks a change other than a write."""
 
     def begin_snapshots(self) -> None:
-        """Save at once if snapshots have become the only persistence, and report that save as pending."""
+        """Save at once if snapshots have become the only persistence, and report the trial as pending."""
 
     def save_status(self) -> list[tuple[str, str | int]]:
         """Return the fields of REDOUBT STATUS that show the progress of `save_soon`."""

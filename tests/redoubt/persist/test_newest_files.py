@@ -159,12 +159,13 @@ def test_a_crash_while_a_new_aof_replaces_the_old_one_loses_nothing(mode):
 
 
 class Cramped(Process):
-    """A process whose disk has room for a new snapshot only without the previous one."""
+    """A process whose disk has room for a new snapshot only without the previous one, or without the AOF."""
 
-    is_cramped = False
+    is_cramped = has_only_snapshots = False
 
     def fulfil(self, effect: Effect) -> None:
         is_refused = isinstance(effect, WriteFile) and effect.path == DUMP and DUMP in self.files
+        is_refused = is_refused and (self.has_only_snapshots or any(AOF in path for path in self.files))
         self.disk_error = "No space left on device" if self.is_cramped and is_refused else ""
         super().fulfil(effect)
 
@@ -187,6 +188,20 @@ def test_a_snapshot_replaces_the_disabled_aof_of_a_member(is_cramped, restarts):
     assert any(DUMP not in disk for disk in process.disks) == is_cramped
     for disk in process.disks:
         assert version_in(Process(disk, "rdb", True, 3)) == 2
+
+
+@pytest.mark.parametrize("is_cramped", [False, True], ids=["roomy", "cramped"])
+def test_a_change_to_snapshots_fails_at_once_unless_two_of_them_fit(is_cramped):
+    process = Cramped({}, "none", True, 1)
+    process.write(1)
+    process.is_cramped, process.has_only_snapshots = is_cramped, True
+    process.change("rdb")
+    dump = process.node.state.persistence
+    assert stored(process.files, DUMP) == 1
+    assert (bool(dump.write_error()), dict(dump.save_status())["rdb-pending"]) == (is_cramped, 0)
+    process.change("none")
+    assert not dump.write_error()
+    process.write(2)
 
 
 def test_the_rdb_file_stays_if_the_aof_lacks_its_writes():

@@ -34,6 +34,8 @@ log = logging.getLogger("redoubt")
 
 # Redis: CONFIG_BGSAVE_RETRY_DELAY. The delay before a failed save is retried.
 RETRY_DELAY_MS: Final = 5000
+# Only the second save shows that the volume has room for a snapshot beside the previous one.
+TRIAL_SAVES: Final = 2
 
 
 class DumpFile(PersistenceHook):
@@ -66,8 +68,7 @@ class DumpFile(PersistenceHook):
         self.copied_bytes = 0
         self.keys_loaded = 0
         self.keys_expired_at_load = 0
-        # A member has changed to snapshots, and the outcome of the first one is not known yet.
-        self._is_first_pending = False
+        self._trial_saves = 0  # The saves that remain to show that a member's change to snapshots works.
         self._has_save_points = bool(state.config.save)
         for name in ("save", "stop-writes-on-bgsave-error"):
             state.config.on_change(name, self._apply_config)
@@ -179,11 +180,11 @@ class DumpFile(PersistenceHook):
 
     def begin_snapshots(self) -> None:
         self.outdate_file()
-        self._is_first_pending = self.is_scheduled
+        self._trial_saves = TRIAL_SAVES if self.is_scheduled else 0
 
     def save_status(self) -> list[tuple[str, str | int]]:
         is_saving = self.is_scheduled or self.is_saving()
-        is_pending = self._is_first_pending and is_saving
+        is_pending = self._trial_saves > 0 and is_saving
         return [("saves", self.saves), ("saving", int(is_saving)), ("rdb-pending", int(is_pending))]
 
     def background_ended(self, save: BackgroundSave, error: str, now_ms: int) -> None:
@@ -235,12 +236,16 @@ class DumpFile(PersistenceHook):
         self.changes_saved, self._swept_saved = changes_made, self._swept_at_save
         self.saves += 1
         self.state.log.snapshot_saved(changes_made)
+        self._trial_saves = max(0, self._trial_saves - 1)
+        if self._trial_saves:
+            self.outdate_file()
         self.set_save_error("")
 
     def set_save_error(self, error: str) -> None:
         """Record the last save's error, and update the disk gate."""
         self.save_error = error
-        self._is_first_pending = self._is_first_pending and self.is_scheduled
+        if error:
+            self._trial_saves = 0
         self.consecutive_failures = self.consecutive_failures + 1 if error else 0
         self.refresh_gate()
 
