@@ -42,8 +42,8 @@ class PersistenceHook:
     def outdate_file(self) -> None:
         """Schedule a save if a restart would load the RDB file, which lacks a change other than a write."""
 
-    def begin_snapshots(self) -> None:
-        """Save at once if snapshots have become the only persistence, and report the trial as pending."""
+    def try_new_mode(self) -> None:
+        """Let a member with save points save at once, so that a small volume fails during the change."""
 
     def save_status(self) -> list[tuple[str, str | int]]:
         """Return the fields of REDOUBT STATUS that show the progress of `save_soon`."""

@@ -204,6 +204,21 @@ def test_a_change_to_snapshots_fails_at_once_unless_two_of_them_fit(is_cramped):
     process.write(2)
 
 
+def test_an_aof_that_leaves_no_room_for_snapshots_fails_at_once_and_its_revert_works_at_once():
+    process = Cramped({}, "rdb", True, 1)
+    process.write(1)
+    process.end("save and crash")
+    process.is_cramped = True
+    process.change("aof")
+    dump = process.node.state.persistence
+    assert dump.write_error()
+    assert process.client.ask("CONFIG", "SET", "appendonly", "no") == OK
+    assert (dump.write_error(), dict(dump.save_status())["rdb-pending"]) == ("", 1)
+    process.write(2)
+    process.advance(1_000)
+    assert (dump.write_error(), stored(process.files, DUMP), stored(process.files, AOF)) == ("", 2, 0)
+
+
 def test_the_rdb_file_stays_if_the_aof_lacks_its_writes():
     process = Cramped(with_newer_dump(False), "rdb", True, 3)
     process.is_cramped = True

@@ -47,9 +47,11 @@ class AppendLog(AppendLogHook):
         self.writer = AofWriter(self.rewriter)
         self.loading: AofLoader | None = None
         self._leftover: Leftover | None = None
-        self._dump_offset = -1  # The replication offset when the last save ended.
+        # The replication offsets of the last save's end, of the running rewrite and of the base file.
+        self._dump_offset = self._rewrite_offset = self._base_offset = -1
         self._is_marked_outdated = False
         self._rewrite_error = ""  # of the last rewrite since the AOF was enabled
+        self._is_new_mode = False  # A directive has enabled the AOF, which has no base file yet.
         self._is_switch_deferred = False  # `appendonly` has changed during a load.
         for name, act in (("appendonly", self._apply_appendonly), ("appendfsync", self._apply_appendfsync)):
             state.config.on_change(name, act)
@@ -236,6 +238,7 @@ class AppendLog(AppendLogHook):
         self.rewriter.is_scheduled = False
         self.files.peak.rewrite_began(now_ms)
         self.state.replication.before_flush(now_ms)
+        self._rewrite_offset = self.state.replication.offset
         is_unlisted = self.files.stage == WAIT_REWRITE or self.files.is_damaged
         before = self.writer.current
         if self.files.stage == WAIT_REWRITE:
@@ -274,6 +277,7 @@ class AppendLog(AppendLogHook):
             return
         log.info("Background AOF rewrite finished successfully")
         self.rewriter.successes += 1
+        self._base_offset = self._rewrite_offset
         self.files.peak.rewrite_succeeded()
         self.rewriter.failures = 0
         self.rewriter.is_ok = True
@@ -284,6 +288,9 @@ class AppendLog(AppendLogHook):
         if self.files.stage == WAIT_REWRITE:
             self._start(now_ms)
         self.files.save_manifest()
+        if self._is_new_mode:
+            self._is_new_mode = False
+            self.state.persistence.try_new_mode()
         if self.state.config.appendonly != "yes":
             self.close(now_ms)  # BGREWRITEAOF with the AOF disabled
             self._stop()
@@ -296,17 +303,21 @@ class AppendLog(AppendLogHook):
             return ""
         if self.state.config.appendonly == "yes":
             if self.files.stage == OFF:
+                self._is_new_mode = True
                 self._start_first_rewrite()
         elif self.files.stage != OFF:
-            files = self.files
-            is_unreliable = files.is_damaged or files.is_manifest_stale or self._is_marked_outdated
-            is_complete = files.stage == ON and not is_unreliable and not self.writer.is_suspended
-            self._leave_files(is_complete and self._dump_offset <= self.writer.written_offset)
+            self._leave_files(self._covers_dump())
             self.close(self.state.now_ms)
             self._stop()
-            if self.state.config.await_role:
-                self.state.persistence.begin_snapshots()
+            self.state.persistence.try_new_mode()
         return ""
+
+    def _covers_dump(self) -> bool:
+        """Return whether the files on disk have every write that the RDB file has."""
+        files = self.files
+        is_unreliable = files.is_damaged or files.is_manifest_stale or self._is_marked_outdated
+        is_complete = files.stage == ON and not is_unreliable and not self.writer.is_suspended
+        return is_complete and self._dump_offset <= max(self._base_offset, self.writer.written_offset)
 
     def _leave_files(self, covers_dump: bool) -> None:
         manifest = self.files.manifest
@@ -328,7 +339,7 @@ class AppendLog(AppendLogHook):
         self.rewriter.cancel()
         self.writer.current = None
         self.writer.drop_pending()
-        self.is_dirty = self.is_on = self.needs_stream = False
+        self.is_dirty = self.is_on = self.needs_stream = self._is_new_mode = False
         self.rewriter.is_scheduled = False
         self.files.stage = OFF
         self.synced_offset = -1

@@ -68,16 +68,17 @@ class DumpFile(PersistenceHook):
         self.copied_bytes = 0
         self.keys_loaded = 0
         self.keys_expired_at_load = 0
-        self._trial_saves = 0  # The saves that remain to show that a member's change to snapshots works.
+        self._trial_saves = 0  # The saves that remain to show that a member's new persistence mode works.
         self._has_save_points = bool(state.config.save)
         for name in ("save", "stop-writes-on-bgsave-error"):
             state.config.on_change(name, self._apply_config)
 
     def _apply_config(self) -> str:
-        had_save_points, self._has_save_points = self._has_save_points, bool(self.state.config.save)
-        if self.state.config.await_role and had_save_points != self._has_save_points:
-            self.set_save_error("")  # No later save would clear an error of the previous mode.
-            self.begin_snapshots()
+        config = self.state.config
+        had_save_points, self._has_save_points = self._has_save_points, bool(config.save)
+        # A new AOF begins the trial when it has its first file.
+        if had_save_points != self._has_save_points and config.appendonly != "yes":
+            self.try_new_mode()
         self.refresh_gate()
         return ""
 
@@ -178,9 +179,14 @@ class DumpFile(PersistenceHook):
         if self.state.config.save and self.state.config.appendonly != "yes":
             self.is_scheduled = True
 
-    def begin_snapshots(self) -> None:
-        self.outdate_file()
-        self._trial_saves = TRIAL_SAVES if self.is_scheduled else 0
+    def try_new_mode(self) -> None:
+        if self.state.config.await_role:
+            self.set_save_error("")  # An error of the previous mode says nothing about this one.
+            self._schedule_trial(TRIAL_SAVES)
+
+    def _schedule_trial(self, saves: int) -> None:
+        self._trial_saves = saves if self.state.config.save else 0
+        self.is_scheduled = self.is_scheduled or self._trial_saves > 0
 
     def save_status(self) -> list[tuple[str, str | int]]:
         is_saving = self.is_scheduled or self.is_saving()
@@ -236,9 +242,7 @@ class DumpFile(PersistenceHook):
         self.changes_saved, self._swept_saved = changes_made, self._swept_at_save
         self.saves += 1
         self.state.log.snapshot_saved(changes_made)
-        self._trial_saves = max(0, self._trial_saves - 1)
-        if self._trial_saves:
-            self.outdate_file()
+        self._schedule_trial(max(0, self._trial_saves - 1))
         self.set_save_error("")
 
     def set_save_error(self, error: str) -> None:
