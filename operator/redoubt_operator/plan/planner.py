@@ -180,6 +180,7 @@ def plan(
     view = with_fallback(user_spec, effective, view, working, now_s)
     view = with_surge(effective, view, now_s)
     draft.guard = partial(guard, effective, view, now_s)
+    record_data_loss(view, draft)
     differences: tuple[Difference, ...] = ()
     is_paused = seen.meta.annotations.get(ANNOTATION_PAUSED) == "true"
     # A paused operator releases no master from lost witnesses, so the masters must not need any.
@@ -301,7 +302,6 @@ def _repair_shard(
     elif shard.master is not None:
         waive_needless_proof(view, shard, draft)
         report_blocked_master(view, shard, draft, now_s)
-        record_data_loss(shard, draft)
         assign_replicas(view, shard, shard.master, draft)
         reconcile_voters(spec, view, shard, draft)
         leave_failed_disk(spec, view, shard, draft)

@@ -34,7 +34,7 @@ def guard(spec: ClusterSpec, view: ClusterView, now_s: float, action: Action) ->
         is_blank = any(one.name == action.claim and one.is_blank for one in shard.claims)
         return action if is_blank or is_redundant(shard, action.claim) else _retirement(shard, action, now_s)
     server = next(one for one in shard.servers if one.pod.uid == action.uid)
-    if has_unrecorded_loss(view, server):
+    if has_unrecorded_loss(view, shard, server):
         return None  # Only this process knows of the loss, and this reconcile may fail to write the status.
     return _objection(spec, view, shard, server) or action
 

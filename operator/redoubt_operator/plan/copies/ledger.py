@@ -63,19 +63,18 @@ def released_volumes(spec: ClusterSpec, shard: Shard) -> list[str]:
     ]
 
 
-def record_data_loss(shard: Shard, draft: Draft) -> None:
-    """Record a data loss that the master reports: it found no files, or a snapshot without its last writes.
+def record_data_loss(view: ClusterView, draft: Draft) -> None:
+    """Record each data loss that a master reports: it found no files, or a snapshot without its last writes.
 
     A master without replicas resumes without the operator. The server reports the loss until it restarts.
+    Every plan must call this, because the status notes that it has seen the report.
     """
-    master = shard.master
-    if master is None or master.status is None or not master.status.data_lost:
-        return
-    if not shard.loss_recorded and master.pod.name not in shard.losses_reported:
-        draft.losses[shard.index] = (
-            f"Pod {master.pod.name} serves shard {shard.index} again, but its files lacked some or all of "
-            "its earlier writes."
-        )
+    for shard in view.shards:
+        if shard.master and _has_resumed_with_loss(shard, shard.master) and not shard.loss_recorded:
+            draft.losses[shard.index] = (
+                f"Pod {shard.master.pod.name} serves shard {shard.index} again, but its files lacked some or "
+                "all of its earlier writes."
+            )
 
 
 def record_discarded_writes(view: ClusterView, draft: Draft) -> None:
@@ -92,12 +91,20 @@ def record_discarded_writes(view: ClusterView, draft: Draft) -> None:
         ):
             draft.discards.append((shard.index, _describe_loss(shard, status, write)))
         for server in shard.servers:
-            if server.status and has_unrecorded_loss(view, server):
+            if server.status and _has_unrecorded_discard(view, server):
                 draft.discards.append((shard.index, _describe_discard(shard, server.pod.name, server.status)))
 
 
-def has_unrecorded_loss(view: ClusterView, server: Server) -> bool:
+def has_unrecorded_loss(view: ClusterView, shard: Shard, server: Server) -> bool:
     """Return whether a member reports lost writes that the stored status lacks."""
+    return _has_resumed_with_loss(shard, server) or _has_unrecorded_discard(view, server)
+
+
+def _has_resumed_with_loss(shard: Shard, server: Server) -> bool:
+    return bool(server.status and server.status.data_lost) and server.pod.name not in shard.losses_reported
+
+
+def _has_unrecorded_discard(view: ClusterView, server: Server) -> bool:
     noticed = discarded_at(server)
     rows = view.seen.status.get("shards") or ()
     members = (one for row in rows for one in row.get("members") or () if one.get("pod") == server.pod.name)

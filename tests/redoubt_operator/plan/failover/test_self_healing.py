@@ -244,6 +244,29 @@ def test_data_loss_of_a_resumed_master_is_reported_once():
     assert (wanted.actions, wanted.status) == ((), None)
 
 
+def test_data_loss_of_a_resumed_master_is_reported_while_reconciliation_is_paused():
+    world = running({**LONE})
+    world.annotate(paused="true")
+    world.converge()
+    assert world.condition("DataLost") == "False"
+    world.hosts["demo-0-0"].server.data_lost = True
+    world.converge()
+    assert world.condition("DataLost") == "True"
+    world.annotate(paused="false")
+    world.converge()
+    assert [one.reason for one in world.events].count("DataLost") == 1
+
+
+def test_hibernation_stops_a_resumed_master_only_after_the_status_has_its_loss():
+    world = running({**LONE, "storage": {"size": "1Gi"}})
+    world.hosts["demo-0-0"].server.data_lost = True
+    world.edit(hibernate=True)
+    assert "demo-0-0" not in [one.pod for one in kinds(world.reconcile(), DeletePod)]
+    assert world.condition("DataLost") == "True"
+    world.converge()
+    assert (world.condition("Hibernated"), world.condition("DataLost")) == ("True", "True")
+
+
 @pytest.mark.parametrize(("has_restarted", "reports"), [(False, 1), (True, 2)])
 def test_a_master_that_was_unreachable_reports_its_loss_again_only_after_a_restart(has_restarted, reports):
     world = running({**LONE})
