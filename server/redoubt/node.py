@@ -448,7 +448,7 @@ class Node(LifecycleHook):
     def begin_shutdown(
         self, saves: bool | None, is_now: bool, is_forced: bool, now_ms: int, caller: Link | None = None
     ) -> bool:
-        if self.shutdown is not None:
+        if self.shutdown is not None and not self.shutdown.is_postponed:
             return False
         state = self.state
         if saves is None:

@@ -3,7 +3,8 @@
 Until the deadline, a cluster master switches over to a replica (`ClusterHook.leave`), and a master pauses
 writes while its replicas catch up. The server then finishes any rewrite that the AOF needs, saves if
 requested or configured, and exits. As in Redis, a failed rewrite or save cancels the shutdown unless it is
-forced, because the server may hold the only copy of the data.
+forced, because the server may hold the only copy of the data. A Pod gets only one SIGTERM, so a managed
+member postpones its exit instead: it serves until a save succeeds or a master has its data.
 
 Source: the Redis documentation of SHUTDOWN and of signal handling.
 """
@@ -44,6 +45,8 @@ class Shutdown(FileJob):
             self.leave_deadline_ms += 2 * state.config.extra_service_delay_ms
         self.is_saving = False
         self.has_failed = False
+        self.is_postponed = False
+        self._has_tried_again = False
         self._rewrite_awaited_ms = 0
         # The clients that sent SHUTDOWN. On success they get no reply.
         self.waiting: list[Session] = []
@@ -56,6 +59,8 @@ class Shutdown(FileJob):
     def tick(self, now_ms: int) -> None:
         """Start the final save once the switchover and the catch-up have finished or timed out."""
         if self.is_saving or self.has_failed:
+            return
+        if self.is_postponed and not self._may_resume(now_ms):
             return
         if now_ms < self.leave_deadline_ms and self.is_busy(now_ms):
             return
@@ -90,6 +95,25 @@ class Shutdown(FileJob):
         pauses.pause(state, PAUSE, False, self.deadline_ms)
         return True
 
+    def _may_resume(self, now_ms: int) -> bool:
+        """Return whether the exit can go on after a failed save.
+
+        A failing background save sets the write error, at which the operator switches over to a replica.
+        """
+        replication, persistence = self.state.replication, self.state.persistence
+        if replication.is_replica and replication.link_is_up:
+            log.warning("Exiting without a final RDB snapshot, because the master has the data.")
+            self.saves = False
+        elif persistence.is_saving():
+            self._has_tried_again = True
+            return False
+        elif persistence.write_error() or not self._has_tried_again:
+            persistence.save_soon(now_ms)
+            self._has_tried_again = persistence.is_saving()
+            return False
+        self.is_postponed = self._has_tried_again = False
+        return True
+
     def _await_rewrite(self, now_ms: int) -> None:
         """Wait for the AOF to contain the dataset, because a restart prefers the AOF to the RDB file."""
         append_log = self.state.log
@@ -106,7 +130,11 @@ class Shutdown(FileJob):
         """Exit after the final save, or cancel the shutdown if the save failed."""
         if error and not self.is_forced:
             log.warning("Error trying to save the DB, can't exit: %s", error)
-            self.cancel(FAILED)
+            if self.state.config.await_role and not self.waiting:
+                self.is_saving, self.is_postponed = False, True
+                self._resume_writes()
+            else:
+                self.cancel(FAILED)
             return
         if error:
             log.warning("Error trying to save the DB, exiting anyway because of FORCE: %s", error)
@@ -117,8 +145,11 @@ class Shutdown(FileJob):
     def cancel(self, error: ErrorReply) -> None:
         """Resume normal operation and send the error to the waiting clients."""
         self.has_failed = True
-        self.state.replication.is_exiting = False
-        pauses.unpause(self.state, PAUSE)
+        self._resume_writes()
         for ctx in self.waiting:
             if ctx.holds & wait_reasons.OPERATION.bit and not ctx.is_closed:
                 blocking.unblock(ctx, error)
+
+    def _resume_writes(self) -> None:
+        self.state.replication.is_exiting = False
+        pauses.unpause(self.state, PAUSE)
