@@ -263,7 +263,9 @@ def test_hibernation_stops_a_resumed_master_only_after_the_status_has_its_loss()
     world.edit(hibernate=True)
     assert "demo-0-0" not in [one.pod for one in kinds(world.reconcile(), DeletePod)]
     assert world.condition("DataLost") == "True"
-    world.converge()
+    for _ in range(10):
+        world.reconcile()
+        world.step()
     assert (world.condition("Hibernated"), world.condition("DataLost")) == ("True", "True")
 
 
