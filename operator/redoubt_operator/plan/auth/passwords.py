@@ -154,7 +154,11 @@ def _create_record(
     """Create the record from the members' password, or from the Secret if there are no members yet."""
     sent = _sent_by_members(view)
     digest = sent or ("" if auth is None else auth.password_hash)
-    if not digest or (not sent and _is_locked_out(view)):
+    if not digest:
+        return
+    # The Secret may have changed. Pods mount the record, so a wrong one would overwrite their password file.
+    if not sent and (_is_locked_out(view) or any(map(view.must_wait_for, view.servers))):
+        draft.requeue(WAITING_S)
         return
     logins = [one for server in view.reachable_servers if (one := _login(view, server))]
     record = PasswordRecord(

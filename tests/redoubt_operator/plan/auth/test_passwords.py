@@ -234,6 +234,19 @@ def test_pods_that_refuse_all_known_passwords_are_not_deleted(is_old, way_out):
     assert blockers(world) == [] and not any(isinstance(one, DeletePod) for one in world.log)
 
 
+def test_a_lost_record_is_not_recreated_from_the_secret_before_a_member_has_answered():
+    world = running()
+    before = accepted(world)
+    world.passwords.kept = None
+    world.passwords.write("demo-auth", "changed while no operator was there")
+    for is_silent in (True, False):
+        for host in world.hosts.values():
+            host.is_silent = is_silent
+        world.reconcile()
+        assert world.passwords.kept is None
+        assert (world.condition("PasswordApplied"), accepted(world)) == ("Unknown", before)
+
+
 def test_a_foreign_object_of_the_records_name_is_left_alone():
     world = running()
     world.passwords.kept = forgotten(world.passwords.kept)
