@@ -5,7 +5,7 @@ mount, and lists each user's password digests and rules. The kubelet updates the
 The next reconcile corrects a server that started with an older file.
 
 A server does not start with an unknown rule, so the file contains only rules that a server has accepted. The
-file also defines the internal users and disables `default` (auth/internal_users.py).
+file also defines the internal users, disables `default` (auth/internal_users.py) or adds its other passwords.
 """
 
 from collections.abc import Iterable
@@ -18,6 +18,7 @@ from redoubt_operator.resource.internal_users import INTERNAL_USERS
 
 # No kubelet has an older file after this long. A kubelet syncs every minute, from a cache up to a minute old.
 MOUNTED_WITHIN_S: Final = 300.0
+UNRESTRICTED: Final = ("~*", "&*", "+@all")
 
 
 def startup_config(record: PasswordRecord) -> str:
@@ -27,9 +28,11 @@ def startup_config(record: PasswordRecord) -> str:
         lines += [f"masteruser {MEMBER_USER}"]
         lines += [_user(one.name, "on", record.valid, one.acl) for one in INTERNAL_USERS]
     if record.accounts is InternalUserStage.ALONE:
-        lines += [_user("default", "off", record.valid, ("~*", "&*", "+@all"))]
+        lines += [_user("default", "off", record.valid, UNRESTRICTED)]
+    elif len(record.valid) > 1 and not record.is_nopass:  # `requirepass` holds only one password.
+        lines += [_user("default", "on", record.valid, UNRESTRICTED)]
     if record.is_nopass:
-        lines += [_user("default", "on", (), ("nopass", "~*", "&*", "+@all"))]
+        lines += [_user("default", "on", (), ("nopass", *UNRESTRICTED))]
     return "".join(f"{line}\n" for line in lines)
 
 

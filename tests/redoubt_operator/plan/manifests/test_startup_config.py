@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 
+from redoubt.resp.replies import OK
 from redoubt_operator.act.password_steps import change_user
 from redoubt_operator.model.actions import ActionTarget, SetUser
 from redoubt_operator.model.keyring import Keyring, digest_of
@@ -14,6 +16,7 @@ from redoubt_operator.model.password_record import ManagedUser, Password, Passwo
 from redoubt_operator.observe.members import Queries, query_member
 from redoubt_operator.plan.manifests.startup_config import startup_config
 from redoubt_operator.servers.connections import Address, ConnectionPool
+from testbed.processes import Connection
 from tests.redoubt_operator.act.test_password_servers import server_at
 from tests.redoubt_operator.event_loops import run_with_real_servers
 from tests.redoubt_operator.fake_server import free_address
@@ -32,6 +35,24 @@ def test_only_rules_that_a_server_has_taken_and_users_that_are_listed_are_in_it(
         "include /etc/redoubt/redoubt.conf",
         f'user "app" "reset" "on" "#{ONE}" "#{TWO}" "~a:*" "+get"',
     ]
+
+
+@pytest.mark.process
+def test_a_restarted_server_accepts_the_previous_password_of_default_but_no_expired_one(
+    tmp_path: Path,
+) -> None:
+    earlier = (Password(ONE, PasswordState.PREVIOUS), Password(TWO, PasswordState.ENDED))
+    _, *users = startup_config(PasswordRecord((*PASSWORDS, *earlier))).splitlines()
+    (tmp_path / "start.conf").write_text("\n".join(users))
+    ip, words = free_address(), ("--requirepass", "own", "--include", str(tmp_path / "start.conf"))
+    with server_at(ip, "--dir", str(tmp_path), *words), closing(Connection(PORT_CLIENT, ip)) as client:
+
+        def accepted() -> list[str]:
+            return [one for one in ("own", "one", "two") if client.ask("AUTH", one) == OK]
+
+        assert accepted() == ["own", "one"]
+        client.ask("CONFIG", "SET", "requirepass", "own")  # The operator ends the period with this command.
+        assert accepted() == ["own"]
 
 
 @pytest.mark.process
