@@ -116,10 +116,12 @@ def _patch(source: _PasswordSource, secret: Json, ends_s: float) -> Json:
     """Return a patch that sets a new password and removes expired ones, guarded by resourceVersion."""
     data = secret.get("data") or {}
     now_s = time.time()
+    has_transition = ends_s > now_s
+    previous = {key: until_s for key in data if (until_s := password_valid_until(key)) is not None}
     changed: dict[str, str | None] = {
-        key: None for key in data if (until_s := password_valid_until(key)) is not None and until_s <= now_s
+        key: None for key, until_s in previous.items() if until_s <= now_s or not has_transition
     }
-    if source.keeps_previous and ends_s > now_s and data.get(SECRET_KEY):
+    if source.keeps_previous and has_transition and data.get(SECRET_KEY):
         changed[previous_password_key(ends_s)] = data[SECRET_KEY]
     changed[source.key] = secret_value(new_password())
     return {"metadata": {"resourceVersion": secret["metadata"]["resourceVersion"]}, "data": changed}

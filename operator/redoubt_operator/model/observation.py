@@ -241,12 +241,6 @@ class UserSecret:
     """Each password's digest, and its expiry time (Unix seconds) if the Secret key has one."""
     problem: str = ""  # Why there is no password. Completes a sentence that begins with the Secret.
 
-    def valid(self, now_s: float) -> tuple[str, ...]:
-        """Return the distinct digests of the passwords that have not expired."""
-        return tuple(
-            dict.fromkeys(one for one, until_s in self.passwords if until_s is None or until_s > now_s)
-        )
-
 
 @dataclass(frozen=True, slots=True)
 class Certificates:

@@ -76,7 +76,8 @@ def test_only_the_value_under_secret_key_is_replaced() -> None:
 
 
 def test_after_a_leak_the_old_password_goes_at_once() -> None:
-    found, outcome = rotated("app", "app-password", encoded(password="old"), auth={"keepPreviousFor": "0"})
+    data = encoded(password="old") | encoded(**{previous_password_key(time.time() + 600): "older"})
+    found, outcome = rotated("app", "app-password", data, auth={"keepPreviousFor": "0"})
     assert list(found) == ["password"] and found["password"] != "old"
     assert outcome.text.endswith("Every member accepts it. The previous password is revoked.")
 

@@ -17,7 +17,7 @@ from typing import Final
 from redoubt_operator.model.actions import DeleteUser, SetUser
 from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.names import REQUESTED_USER_PREFIX
-from redoubt_operator.model.observation import NOT_QUERIED, Unknown
+from redoubt_operator.model.observation import NOT_QUERIED, Unknown, UserSecret
 from redoubt_operator.model.password_record import AclUser, ManagedUser, PasswordRecord
 from redoubt_operator.plan.core.draft import SOON_S, WAITING_S, Blocker, Draft, target
 from redoubt_operator.plan.core.messages import named
@@ -40,7 +40,7 @@ def record_users(
     kept, reasons = [], []
     for user in spec.users:
         before = known.get(user.name)
-        digests = user.digests or _valid_passwords(view, user, draft, now_s)
+        digests = user.digests or _secret_digests(spec, view, user, before, draft, now_s)
         if user.is_requested and (before is None or before.unlisted_since_s):
             after = ManagedUser(user.name, digests)  # The rules of a revoked user must not return.
         elif before is not None:
@@ -176,7 +176,25 @@ def _removal_reason(name: str) -> str:
     return f"User {name} was removed from spec.users."
 
 
-def _valid_passwords(view: ClusterView, user: User, draft: Draft, now_s: float) -> tuple[str, ...]:
+def valid_passwords(
+    spec: ClusterSpec, secret: UserSecret, kept: ManagedUser | None, now_s: float
+) -> tuple[str, ...]:
+    """Return the distinct digests in a user's Secret that the servers must accept.
+
+    Without a transition period, a previous password ends before the time in its key. It stays revoked when
+    the period is restored, because the record no longer has it.
+    """
+
+    def is_in_transition(digest: str, until_s: float) -> bool:
+        return spec.auth.keep_previous_s > 0 and until_s > now_s and (kept is None or digest in kept.digests)
+
+    valid = (one for one, until_s in secret.passwords if until_s is None or is_in_transition(one, until_s))
+    return tuple(dict.fromkeys(valid))
+
+
+def _secret_digests(
+    spec: ClusterSpec, view: ClusterView, user: User, kept: ManagedUser | None, draft: Draft, now_s: float
+) -> tuple[str, ...]:
     """Return the valid digests in the user's Secret, or () if the Secret is empty or unreadable."""
     secret = view.seen.user_secrets.get(user.password_secret_name)
     if secret is None or isinstance(secret, Unknown):
@@ -184,7 +202,7 @@ def _valid_passwords(view: ClusterView, user: User, draft: Draft, now_s: float) 
     ends_s = [until_s for _, until_s in secret.passwords if until_s is not None and until_s > now_s]
     if ends_s:
         draft.requeue(max(min(ends_s) - now_s, WAITING_S))
-    return secret.valid(now_s)
+    return valid_passwords(spec, secret, kept, now_s)
 
 
 def _report_secret(view: ClusterView, user: User, is_kept: bool, draft: Draft) -> None:

@@ -119,6 +119,17 @@ def test_a_password_whose_key_says_until_when_ends_then() -> None:
     assert accepted(world) == {("two",)}
 
 
+def test_ending_the_transition_period_revokes_a_previous_password_for_good() -> None:
+    world = with_app()
+    world.users.write("app-password", "two", ("one", world.now_s + 600))
+    world.converge()
+    for period in ("0", "1h"):
+        world.edit(auth={"keepPreviousFor": period})
+        world.converge()
+        assert accepted(world) == {("two",)}
+        assert world.condition("UsersApplied") == "True"
+
+
 def test_a_missing_secret_is_named_and_the_user_keeps_its_passwords_also_on_new_members() -> None:
     world = with_app()
     world.users.write("app-password", "one", "two")
