@@ -45,7 +45,7 @@ def leave_failed_disk(spec: ClusterSpec, view: ClusterView, shard: Shard, draft:
     hint = "If the volume is full, raise spec.storage.size. Writes resume when the server can write again."
     if candidate is None:
         hint = sentences(hint, _why_no_switchover(shard))
-    will_pass = _gets_room(spec, view, shard, master, master.status.write_error)
+    will_pass = gets_room(spec, view, shard, master, master.status.write_error)
     draft.block(
         Blocker(
             BlockerReason.DISK_REFUSES_WRITES,
@@ -72,7 +72,7 @@ def report_unwritten_logs(spec: ClusterSpec, view: ClusterView, shard: Shard, dr
                 "If the volume is too small, raise spec.storage.size. Otherwise revert spec.storage or "
                 "spec.persistence.mode. Warning: until then, a restart loses the unsaved writes."
             )
-            lasts = not _gets_room(spec, view, shard, server, error)
+            lasts = not gets_room(spec, view, shard, server, error)
             draft.block(
                 Blocker(BlockerReason.AOF_NOT_WRITTEN, evidence, hint, shard.index, needs_action=lasts)
             )
@@ -112,7 +112,7 @@ def _has_room(server: Server) -> bool:
     return status is not None and status.disk_free_bytes >= status.dataset_bytes + FREE_BYTES_MIN
 
 
-def _gets_room(spec: ClusterSpec, view: ClusterView, shard: Shard, server: Server, error: str) -> bool:
+def gets_room(spec: ClusterSpec, view: ClusterView, shard: Shard, server: Server, error: str) -> bool:
     """Return whether a volume that was full is being replaced or expanded, or has room for the next attempt.
 
     A server keeps its error until then. A replacement or an expansion that fails has its own blocker.

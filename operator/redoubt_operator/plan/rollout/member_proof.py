@@ -23,7 +23,7 @@ from redoubt_operator.plan.config.member_memory import (
 from redoubt_operator.plan.core.conditions import CACHE_POLICIES
 from redoubt_operator.plan.core.draft import WAITING_S, Draft, target
 from redoubt_operator.plan.core.view import ClusterView, Server, Shard
-from redoubt_operator.plan.failover.unwritable_master import FREE_BYTES_MIN
+from redoubt_operator.plan.failover.unwritable_master import FREE_BYTES_MIN, gets_room
 from redoubt_operator.plan.members.member_count import is_outdated
 from redoubt_operator.plan.owned.volumes import is_on_trial
 from redoubt_operator.resource.directives import has_save_points
@@ -42,6 +42,7 @@ class Flaw(NamedTuple):
     phrase: str
     hint: str
     suspects: tuple[str, ...] = ()  # See `Blocker.suspects`.
+    will_pass: bool = False  # The spec has the remedy already.
 
 
 def replacements(view: ClusterView, shard: Shard) -> list[Server]:
@@ -60,7 +61,9 @@ def flaw_of(spec: ClusterSpec, view: ClusterView, shard: Shard, member: Server) 
     error = member.status.write_error
     if member.refuses_writes_for_disk or (error and is_on_trial(view, shard, member)):
         hint = "If the volume is too small, raise spec.storage.size. Otherwise correct or revert the spec."
-        return Flaw(f"cannot save its data: {error}", hint)
+        return Flaw(
+            f"cannot save its data: {error}", hint, will_pass=gets_room(spec, view, shard, member, error)
+        )
     return None
 
 

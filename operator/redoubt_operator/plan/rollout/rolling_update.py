@@ -76,7 +76,7 @@ class _Halt(NamedTuple):
 
     server: Server
     reason: str
-    is_reported: bool = True  # False while a healthy start could look the same.
+    is_reported: bool = True  # False while a healthy start could look the same, or the cause is about to end.
     hint: str = "Correct or revert the spec. The operator then replaces this Pod."
     suspects: tuple[str, ...] = ()
 
@@ -337,7 +337,7 @@ def _halted_by(spec: ClusterSpec, view: ClusterView, now_s: float) -> _Halt | No
     for shard in outdated_shards(view):
         for one in replacements(view, shard):
             if flaw := flaw_of(spec, view, shard, one):
-                return _Halt(one, flaw.phrase, hint=flaw.hint, suspects=flaw.suspects)
+                return _Halt(one, flaw.phrase, not flaw.will_pass, flaw.hint, flaw.suspects)
     return None
 
 
