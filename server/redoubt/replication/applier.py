@@ -118,7 +118,7 @@ class Applier:
                 if self._transaction is None:
                     whole_bytes = parser.consumed_bytes()
                     before, writes = writes, self._writes_applied()
-                    if writes != before and not _is_about_cluster(argv):
+                    if writes != before and argv[0] != b"SELECT" and not _is_about_cluster(argv):
                         self.written_bytes = whole_bytes - start
                 argv = parser.next()
         except ProtocolError as error:
