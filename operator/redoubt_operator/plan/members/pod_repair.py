@@ -40,7 +40,7 @@ from redoubt_operator.plan.core.draft import WAITING_S, Blocker, Draft, pod_dele
 from redoubt_operator.plan.core.messages import counted, sentences
 from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Shard
 from redoubt_operator.plan.manifests.objects import AUTH_PATH
-from redoubt_operator.plan.manifests.pods import RECORD_MOUNTED
+from redoubt_operator.plan.manifests.pods import RECORD_MOUNTED, image_of
 from redoubt_operator.plan.members.volume_replacement import master_with_all_data, replace_failed_volume
 from redoubt_operator.resource.spec import ClusterSpec
 
@@ -64,17 +64,8 @@ CERTIFICATE_HINT: Final = (
 NO_ROOM: Final = ("insufficient ", "too many pods", "free ports", "affinity rules", "topology spread")
 CORDONED: Final = "were unschedulable"
 CREATING: Final = ("ContainerCreating", "PodInitializing")
-STUCK: Final = frozenset(
-    {
-        "ImagePullBackOff",
-        "ErrImagePull",
-        "ErrImageNeverPull",
-        "InvalidImageName",
-        "CreateContainerConfigError",
-        "CreateContainerError",
-        "RunContainerError",
-    }
-)
+NO_IMAGE: Final = ("ImagePullBackOff", "ErrImagePull", "ErrImageNeverPull", "InvalidImageName")
+STUCK: Final = (*NO_IMAGE, "CreateContainerConfigError", "CreateContainerError", "RunContainerError")
 
 
 def repair_pods(spec: ClusterSpec, view: ClusterView, shard: Shard, draft: Draft, now_s: float) -> None:
@@ -87,7 +78,7 @@ def repair_pods(spec: ClusterSpec, view: ClusterView, shard: Shard, draft: Draft
             case ServerState.LOST:
                 _delete_lost(view, server, draft)
             case ServerState.STARTING:
-                _report_stuck(view, shard, server, draft, now_s)
+                _report_stuck(spec, view, shard, server, draft, now_s)
             case ServerState.DEAD:
                 _end_back_off(view, shard, server, draft)
             case ServerState.UNREACHABLE:
@@ -155,7 +146,9 @@ def _report_stopped_node(view: ClusterView, shard: Shard, server: Server, draft:
         )
 
 
-def _report_stuck(view: ClusterView, shard: Shard, server: Server, draft: Draft, now_s: float) -> None:
+def _report_stuck(
+    spec: ClusterSpec, view: ClusterView, shard: Shard, server: Server, draft: Draft, now_s: float
+) -> None:
     reason = stuck_reason(server)
     warning = view.seen.warnings.get(server.pod.uid, "")
     if volume := _volume_warning(view, server):
@@ -178,6 +171,10 @@ def _report_stuck(view: ClusterView, shard: Shard, server: Server, draft: Draft,
         return
     if view.is_superseded(server):
         because = f"Deleted Pod {server.pod.name}, which has an outdated revision and {reason}"
+        draft.do(pod_deletion(server, because, grace_period_s=0), WAITING_S)
+        return
+    if _has_former_default_image(spec, view, server):
+        because = f"Deleted Pod {server.pod.name}, which has a former default image and {reason}"
         draft.do(pod_deletion(server, because, grace_period_s=0), WAITING_S)
         return
     if server.pod.claim and server.pod.claim not in {one.name for one in (*shard.claims, *shard.retired)}:
@@ -204,7 +201,8 @@ def _report_stuck(view: ClusterView, shard: Shard, server: Server, draft: Draft,
     elif server.pod.sidecar_problem:
         hint = SIDECAR_HINT
     else:
-        hint = "Check spec.image, access to the registry, and the objects that the Pod mounts."
+        field = "spec.image" if spec.image else "spec.image or the operator's REDOUBT_SERVER_IMAGE"
+        hint = f"Check {field}, access to the registry, and the objects that the Pod mounts."
     # Kubernetes retries provisioning, attaching and mounting, and warns about each failed attempt.
     is_retried = is_creating or (_awaits_provisioning(server) and not volume)
     draft.block(
@@ -229,6 +227,13 @@ def _may_be_pinned(shard: Shard, server: Server) -> bool:
     if "volume" not in message and any(text in message for text in NO_ROOM):
         return False
     return any(one.name == server.pod.claim and one.phase != "Pending" for one in shard.claims)
+
+
+def _has_former_default_image(spec: ClusterSpec, view: ClusterView, server: Server) -> bool:
+    """Return whether a new Pod would get another image than the missing one. The revision cannot tell."""
+    pod = server.pod
+    is_default = not spec.image and pod.revision == view.revision and pod.is_image_recorded
+    return is_default and pod.container.reason in NO_IMAGE and pod.image != image_of(spec, view.seen.meta)
 
 
 def _has_unwanted_volume(view: ClusterView, shard: Shard, server: Server) -> bool:

@@ -156,6 +156,20 @@ def test_a_pod_that_cannot_start_halts_the_update_until_it_is_reverted():
     assert [one.pod for one in kinds(look(world), DeletePod)] == ["demo-0-1"]
 
 
+def test_a_pod_with_a_mistyped_default_image_is_replaced_once_the_default_is_corrected():
+    world = running()
+    stuck = world.hosts["demo-0-1"]
+    world.kill("demo-0-1", down_for=99)
+    waiting = Container(ContainerState.WAITING, "ImagePullBackOff")
+    stuck.pod = replace(stuck.pod, container=waiting, image="typo", is_image_recorded=True)
+    world.meta = replace(world.meta, server_image="typo")
+    world.now_s += 5
+    assert kinds(world.reconcile(), DeletePod) == []
+    assert "REDOUBT_SERVER_IMAGE" in world.status["blockers"][0]["hint"]
+    world.meta = replace(world.meta, server_image="corrected")
+    assert [one.pod for one in kinds(world.reconcile(), DeletePod)] == ["demo-0-1"]
+
+
 def test_a_rolling_update_waits_for_a_disconnected_replica():
     world = running({"shards": 1, "replicasPerShard": 2})
     world.edit(image="redoubt-server:next")
