@@ -4,6 +4,9 @@ The old copy goes last: the AOF is removed only when a snapshot has all its writ
 for that snapshot, the previous snapshot is removed first, provided that the AOF has all of its writes. A
 member loads the AOF meanwhile, because it starts from its newest files in any mode.
 
+If that is not enough, only a replica that follows its master removes the AOF first. Once that replica has a
+snapshot, the operator switches over to it, and the former master does the same.
+
 A standalone server keeps all files, as Redis does.
 """
 
@@ -27,6 +30,7 @@ class Leftover:
         self.state = files.state
         self._covers_dump = covers_dump  # The AOF has every write that the RDB file has.
         self._changes = self.state.dispatcher.elements_changed
+        self._is_removed = False
 
     def snapshot_saved(self, changes_made: int) -> bool:
         """Remove the files if the snapshot has their last write, and return whether it has."""
@@ -34,19 +38,30 @@ class Leftover:
         if changes_made < self._changes:
             return False
         log.info("Removing the AOF, which is disabled and older than the RDB file")
-        files = self.files
+        self._remove()
+        return True
+
+    def make_room(self, error: str, dump_path: str) -> bool:
+        """Remove redundant files after a save has failed. Return whether another attempt can help."""
+        replication = self.state.replication
+        if NO_SPACE not in error or self._is_removed:
+            return False
+        if self._covers_dump:
+            self._covers_dump = False
+            log.warning("Removing %s, which is older than the AOF, to make room for a snapshot", dump_path)
+            self.state.effects.append(RemoveFile(dump_path))
+            return True
+        if replication.is_replica and replication.link_is_up:
+            log.warning("Removing the disabled AOF to make room for a snapshot. The master has the data.")
+            self._remove()
+        return self._is_removed
+
+    def _remove(self) -> None:
+        if self._is_removed:
+            return
+        self._is_removed, files = True, self.files
         files.manifest = files.manifest.successor()
         # The manifest goes first, because a start fails if it lists a missing file.
         paths = [files.manifest_path(), *map(files.path_of, files.manifest.history)]
         self.state.effects += [RemoveFile(path) for path in paths]
         files.manifest.history = []
-        return True
-
-    def make_room(self, error: str, dump_path: str) -> bool:
-        """Remove the previous snapshot after a save has failed. Return whether another attempt can help."""
-        if NO_SPACE not in error or not self._covers_dump:
-            return False
-        self._covers_dump = False
-        log.warning("Removing %s, which is older than the AOF, to make room for a snapshot", dump_path)
-        self.state.effects.append(RemoveFile(dump_path))
-        return True
