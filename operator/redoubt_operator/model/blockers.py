@@ -279,6 +279,11 @@ class BlockerReason(DeclaredBlocker):
         "A member cannot write the first file of its AOF.",
         "Raise `storage.size`, or revert `persistence.mode`.",
     )
+    SNAPSHOT_NOT_WRITTEN = (
+        BlockerType("SnapshotNotWritten", Priority.OPERATION, Stalls.SOMETIMES),
+        "A member cannot write the first snapshots of a new persistence mode.",
+        "Raise `storage.size`, or revert `persistence.mode`.",
+    )
     VOLUME_NOT_EXPANDED = (
         BlockerType("VolumeNotExpanded", Priority.OPERATION, Stalls.YES),
         "A volume has not reached `storage.size` after 5 minutes.",

@@ -62,7 +62,7 @@ from redoubt_operator.plan.failover.tie_breaker import reconcile_tie_breaker
 from redoubt_operator.plan.failover.unwritable_master import (
     leave_failed_disk,
     report_busy_members,
-    report_unwritten_logs,
+    report_unwritten_files,
 )
 from redoubt_operator.plan.failover.voters import reconcile_voters
 from redoubt_operator.plan.members.member_count import create_missing_pods, remove_surplus_member
@@ -316,7 +316,7 @@ def _repair_shard(
     report_unjoined(view, shard, draft, now_s)
     report_sick_master(shard, draft)
     report_busy_members(shard, draft)
-    report_unwritten_logs(spec, view, shard, draft)
+    report_unwritten_files(spec, view, shard, draft)
     report_deleted_volumes(shard, draft)
     label_roles(spec, shard, draft)
 

@@ -199,8 +199,9 @@ def test_a_change_to_snapshots_fails_at_once_unless_two_of_them_fit(is_cramped):
     dump = process.node.state.persistence
     assert stored(process.files, DUMP) == 1
     assert (bool(dump.write_error()), dict(dump.save_status())["rdb-pending"]) == (is_cramped, 0)
+    assert dict(dump.save_status())["rdb-error"] == dump.write_error()
     process.change("none")
-    assert not dump.write_error()
+    assert not dump.write_error() and not dict(dump.save_status())["rdb-error"]
     process.write(2)
 
 

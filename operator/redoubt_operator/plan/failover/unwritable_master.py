@@ -22,6 +22,7 @@ from redoubt_operator.plan.failover.candidates import (
     switch_over,
 )
 from redoubt_operator.plan.owned.volumes import is_undersized
+from redoubt_operator.resource.directives import has_save_points
 from redoubt_operator.resource.spec import ClusterSpec
 from redoubt_operator.resource.storage import PersistenceMode
 
@@ -58,26 +59,30 @@ def leave_failed_disk(spec: ClusterSpec, view: ClusterView, shard: Shard, draft:
     )
 
 
-def report_unwritten_logs(spec: ClusterSpec, view: ClusterView, shard: Shard, draft: Draft) -> None:
-    """Watch the first files of a new persistence mode, and report an AOF that cannot be written."""
-    if any(one.status is not None and one.status.rdb_pending for one in shard.servers):
-        draft.requeue(WAITING_S)
-    for server in shard.staying if spec.persistence_mode is PersistenceMode.AOF else ():
-        if server.status is None or not server.status.aof_pending:
+def report_unwritten_files(spec: ClusterSpec, view: ClusterView, shard: Shard, draft: Draft) -> None:
+    """Watch the first files of a new persistence mode, and report a member that cannot write them."""
+    for server in shard.staying:
+        if (status := server.status) is None:
             continue
-        draft.requeue(WAITING_S)
-        if error := server.status.aof_error:
-            evidence = f"Pod {server.pod.name} cannot write its data to the AOF: {error}"
-            hint = (
-                "If the volume is too small, raise spec.storage.size. Otherwise revert spec.storage or "
-                "spec.persistence.mode. Warning: until then, a restart loses the unsaved writes."
-            )
-            lasts = not gets_room(spec, view, shard, server, error)
-            draft.block(
-                Blocker(BlockerReason.AOF_NOT_WRITTEN, evidence, hint, shard.index, needs_action=lasts)
-            )
-            if lasts:
-                return
+        awaits_aof = status.aof_pending and spec.persistence_mode is PersistenceMode.AOF
+        if awaits_aof or status.rdb_pending or status.rdb_error:
+            draft.requeue(WAITING_S)
+        is_reported = server is shard.master and server.refuses_writes_for_disk  # by `leave_failed_disk`
+        if awaits_aof and status.aof_error:
+            reason, file, error = BlockerReason.AOF_NOT_WRITTEN, "the AOF", status.aof_error
+        elif status.rdb_error and has_save_points(spec) and not is_reported:
+            reason, file, error = BlockerReason.SNAPSHOT_NOT_WRITTEN, "a snapshot", status.rdb_error
+        else:
+            continue
+        evidence = f"Pod {server.pod.name} cannot write its data to {file}: {error}"
+        hint = (
+            "If the volume is too small, raise spec.storage.size. Otherwise revert spec.storage or "
+            "spec.persistence.mode. Warning: until then, a restart loses the unsaved writes."
+        )
+        lasts = not gets_room(spec, view, shard, server, error)
+        draft.block(Blocker(reason, evidence, hint, shard.index, needs_action=lasts))
+        if lasts:
+            return
 
 
 def report_busy_members(shard: Shard, draft: Draft) -> None:

@@ -128,7 +128,8 @@ def _remaining_work(view: ClusterView, draft: Draft, conditions: Sequence[Condit
         return Reconciling.CONFIG_CHANGES(unapplied[0].message)
     if unlogged := [one.pod.name for one in view.servers if one.status and one.status.aof_pending]:
         return Reconciling.CONFIG_CHANGES(f"Writing the first AOF on {named('Pod', unlogged)}.")
-    if unsaved := [one.pod.name for one in view.servers if one.status and one.status.rdb_pending]:
+    statuses = ((one.pod.name, one.status) for one in view.servers)
+    if unsaved := [pod for pod, one in statuses if one and (one.rdb_pending or one.rdb_error)]:
         return Reconciling.CONFIG_CHANGES(f"Writing the first snapshot on {named('Pod', unsaved)}.")
     # The API server or a member may still refuse an action, so a planned action does not count as done.
     if not all(isinstance(one, (RecordEvent, RaiseLease, *OPTIONAL_WRITES)) for one in draft.actions):

@@ -69,6 +69,7 @@ class DumpFile(PersistenceHook):
         self.keys_loaded = 0
         self.keys_expired_at_load = 0
         self._trial_saves = 0  # The saves that remain to show that a member's new persistence mode works.
+        self._has_trial_failed = False  # One of those saves has failed, and none has succeeded since.
         self._has_save_points = bool(state.config.save)
         for name in ("save", "stop-writes-on-bgsave-error"):
             state.config.on_change(name, self._apply_config)
@@ -191,7 +192,12 @@ class DumpFile(PersistenceHook):
     def save_status(self) -> list[tuple[str, str | int]]:
         is_saving = self.is_scheduled or self.is_saving()
         is_pending = self._trial_saves > 0 and is_saving
-        return [("saves", self.saves), ("saving", int(is_saving)), ("rdb-pending", int(is_pending))]
+        return [
+            ("saves", self.saves),
+            ("saving", int(is_saving)),
+            ("rdb-pending", int(is_pending)),
+            ("rdb-error", self.save_error if self._has_trial_failed else ""),
+        ]
 
     def background_ended(self, save: BackgroundSave, error: str, now_ms: int) -> None:
         """Record the outcome of a background save, unless the save was cancelled earlier."""
@@ -248,6 +254,7 @@ class DumpFile(PersistenceHook):
     def set_save_error(self, error: str) -> None:
         """Record the last save's error, and update the disk gate."""
         self.save_error = error
+        self._has_trial_failed = bool(error) and (self._has_trial_failed or self._trial_saves > 0)
         if error:
             self._trial_saves = 0
         self.consecutive_failures = self.consecutive_failures + 1 if error else 0

@@ -46,6 +46,20 @@ def as_older_server(world, host, **changes):
     return plan(world.spec, replace(seen, members=members), world.now_s).status
 
 
+@pytest.mark.parametrize(("rdb_error", "reasons"), [(FULL, ["SnapshotNotWritten"]), ("", [])])
+def test_a_full_replica_stalls_only_the_change_of_the_persistence_mode(rdb_error, reasons):
+    world, _, replica = shard_of()
+    fill_disk(replica)
+    seen = world.observe()
+    members = tuple(
+        replace(one, status=replace(one.status, rdb_error=rdb_error * (one.pod_uid == replica.pod.uid)))
+        for one in seen.members
+    )
+    status = plan(world.spec, replace(seen, members=members), world.now_s).status or world.status
+    assert [one["reason"] for one in status["blockers"]] == reasons
+    assert condition(status, "Stalled")[0] == str(bool(reasons))
+
+
 def test_a_master_with_a_full_disk_hands_over_once():
     world, master, replica = shard_of()
     fill_disk(master)
