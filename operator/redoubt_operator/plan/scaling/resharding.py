@@ -238,7 +238,7 @@ def _start_move(spec: ClusterSpec, view: ClusterView, move: PlannedMigration, dr
                 f"The migration of {move} cannot start. {why_not}",
                 "The migration starts automatically when this is resolved.",
                 move.source,
-                is_transient=not source.is_leaving and not why_standbys_lack(view, sink),
+                is_transient=not source.is_leaving and not why_standbys_lack(view, source, sink),
             )
         )
         return False
@@ -263,7 +263,9 @@ def _why_not(spec: ClusterSpec, view: ClusterView, source: Shard, sink: Shard) -
         if open_slots(shard.master):
             return f"Pod {shard.master.pod.name} has slots left open by CLUSTER SETSLOT."
     lacking = (
-        _replicas_lacking(spec, sink) or why_standbys_lack(view, sink) or why_too_full(spec, view, source)
+        _replicas_lacking(spec, sink)
+        or why_standbys_lack(view, source, sink)
+        or why_too_full(spec, view, source)
     )
     if lacking:
         return lacking

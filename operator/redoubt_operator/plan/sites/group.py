@@ -69,13 +69,15 @@ def standby_lags_ms(shard: Shard) -> dict[str, int]:
     return {name: int(lag_ms) for name, _, lag_ms in pairs}
 
 
-def why_standbys_lack(view: ClusterView, sink: Shard) -> str:
+def why_standbys_lack(view: ClusterView, source: Shard, sink: Shard) -> str:
     """Return a sentence if a standby site could not follow slots into this shard, or else "".
 
     A standby stops applying a shard's writes until it has the shard that took slots from it. A site that
-    replicates no shard at all is not waited for.
+    replicates no shard at all is not waited for. Neither is a site that lacks a leaving source, because that
+    site may be waiting for these very slots to return.
     """
-    linked = {name for shard in view.shards for name in standby_lags_ms(shard)}
+    witnesses = (source,) if source.is_leaving else view.shards
+    linked = {name for shard in witnesses for name in standby_lags_ms(shard)}
     ready = {name for name, lag_ms in standby_lags_ms(sink).items() if lag_ms >= 0}
     if lacking := sorted(linked - ready):
         return f"Site {lacking[0]} does not replicate shard {sink.index} yet. It needs the same spec.shards."
