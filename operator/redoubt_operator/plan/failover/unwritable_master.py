@@ -76,8 +76,8 @@ def report_unwritten_files(spec: ClusterSpec, view: ClusterView, shard: Shard, d
             continue
         evidence = f"Pod {server.pod.name} cannot write its data to {file}: {error}"
         hint = (
-            "If the volume is too small, raise spec.storage.size. Otherwise revert spec.storage or "
-            "spec.persistence.mode. Warning: until then, a restart loses the unsaved writes."
+            "If the volume is full, free up space or raise spec.storage.size. Otherwise revert spec.storage "
+            "or spec.persistence.mode. Warning: until then, a restart loses the unsaved writes."
         )
         lasts = not gets_room(spec, view, shard, server, error)
         draft.block(Blocker(reason, evidence, hint, shard.index, needs_action=lasts))
@@ -109,10 +109,11 @@ def masters_writable(view: ClusterView) -> Condition:
 
 
 def _has_working_disk(server: Server) -> bool:
-    return server.status is not None and not server.status.write_error and _has_room(server)
+    return server.status is not None and not server.status.write_error and has_snapshot_room(server)
 
 
-def _has_room(server: Server) -> bool:
+def has_snapshot_room(server: Server) -> bool:
+    """Return whether a member's volume certainly has room for another snapshot."""
     status = server.status
     return status is not None and status.disk_free_bytes >= status.dataset_bytes + FREE_BYTES_MIN
 
@@ -123,7 +124,9 @@ def gets_room(spec: ClusterSpec, view: ClusterView, shard: Shard, server: Server
     A server keeps its error until then. A replacement or an expansion that fails has its own blocker.
     """
     is_replaced = server.pod.name in view.pods_with_wrong_volume
-    return NO_SPACE in error and (is_replaced or is_undersized(spec, shard, server) or _has_room(server))
+    return NO_SPACE in error and (
+        is_replaced or is_undersized(spec, shard, server) or has_snapshot_room(server)
+    )
 
 
 def _why_no_switchover(shard: Shard) -> str:

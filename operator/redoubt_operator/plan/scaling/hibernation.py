@@ -15,12 +15,14 @@ from typing import Final
 from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.condition_type import Condition
 from redoubt_operator.model.conditions import Hibernated, Ready, Reconciling
+from redoubt_operator.model.container_failures import NO_SPACE
 from redoubt_operator.model.timestamps import rfc3339
 from redoubt_operator.plan.config.live_config import Difference, refused_directives
 from redoubt_operator.plan.core.conditions import has_hibernation_begun, previous_condition
-from redoubt_operator.plan.core.draft import WAITING_S, Blocker, Draft, pod_deletion
+from redoubt_operator.plan.core.draft import UNHURRIED_S, WAITING_S, Blocker, Draft, pod_deletion
 from redoubt_operator.plan.core.messages import counted, named
 from redoubt_operator.plan.core.view import ClusterView, ServerState, Shard
+from redoubt_operator.plan.failover.unwritable_master import gets_room, has_snapshot_room
 from redoubt_operator.plan.members.volume_replacement import is_reloading_damaged_files
 from redoubt_operator.plan.sites.switchover import is_switchover_under_way
 from redoubt_operator.resource import directives
@@ -67,6 +69,7 @@ def should_hibernate(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: 
         _awaits_switchover(spec, view, draft)
         or _awaits_proof(view, draft)
         or _awaits_repair(view, draft, now_s)
+        or _lacks_room(spec, view, draft)
     )
 
 
@@ -110,6 +113,23 @@ def _awaits_repair(view: ClusterView, draft: Draft, now_s: float) -> bool:
                 Blocker(BlockerReason.CANNOT_HIBERNATE, evidence, hint, shard.index, is_transient=True)
             )
     return is_waiting
+
+
+def _lacks_room(spec: ClusterSpec, view: ClusterView, draft: Draft) -> bool:
+    """Return whether a master's final snapshot may not fit. A deleted Pod cannot wait for room forever."""
+    masters = (one.master for one in view.shards if one.master is not None and not one.is_empty)
+    measured = (one for one in masters if one.status is not None and one.status.disk_free_bytes >= 0)
+    full = [one for one in measured if not has_snapshot_room(one)]
+    if not full or spec.persistence_mode is not PersistenceMode.RDB:
+        return False
+    pods = named("Pod", [one.pod.name for one in full])
+    evidence = f"{draft.hibernation_reason}, but the final snapshot of {pods} may not fit the volume."
+    hint = "Raise spec.storage.size, or free up as much space as the dataset takes in memory."
+    lasting = (one for one in full if one.status and not one.status.saving)  # A running save holds two files.
+    will_pass = all(gets_room(spec, view, view.shards[one.shard], one, NO_SPACE) for one in lasting)
+    draft.block(Blocker(BlockerReason.CANNOT_HIBERNATE, evidence, hint, needs_action=not will_pass))
+    draft.requeue(UNHURRIED_S)
+    return True
 
 
 def _failing_volumes(shard: Shard, now_s: float) -> list[str]:

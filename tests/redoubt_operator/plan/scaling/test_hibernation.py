@@ -145,6 +145,18 @@ def test_a_master_that_cannot_write_runs_until_it_can() -> None:
     assert world.hosts == {}
 
 
+def test_no_member_stops_while_the_final_snapshot_may_not_fit() -> None:
+    world = running({"shards": 1, **VOLUMES})
+    server, before = world.master(0).server, set(world.hosts)
+    ample, server.disk_free_bytes = server.disk_free_bytes, 0
+    hibernate(world)
+    assert (set(world.hosts), world.condition("Stalled")) == (before, "True")
+    assert "Pod demo-0-0 may not fit" in blockers(world)["CannotHibernate"]
+    server.disk_free_bytes = ample
+    hibernate(world)
+    assert world.hosts == {}
+
+
 def test_persistence_that_was_just_turned_on_is_waited_for() -> None:
     world = running({"shards": 1, "replicasPerShard": 0, **VOLUMES, "persistence": {"mode": "none"}})
     world.edit(persistence={"mode": "rdb"}, hibernate=True)
