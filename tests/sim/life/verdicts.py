@@ -12,13 +12,14 @@ The verdict follows sigs.k8s.io/cli-utils/pkg/kstatus. Which values cannot work 
 from __future__ import annotations
 
 import re
+from pathlib import PurePath
 from typing import Final
 
 from redoubt.data.keyspace.memory import used_memory
 from redoubt_operator.model.names import ANNOTATION_RESYNC
 from redoubt_operator.resource import quantity
 from tests.sim.kubernetes import Placed
-from tests.sim.life.audit import NOTICE_MS
+from tests.sim.life.audit import DIVERGED, NOTICE_MS
 from tests.sim.life.cluster import Cluster
 from tests.sim.life.disturbances import NEVER, Disturbance, Disturbances, Effect
 from tests.sim.life.layout import TINY_DATA_BYTES, TINY_MEMORY, TINY_SIZE
@@ -93,11 +94,22 @@ class Verdicts:
         if verdict != FAILED:
             return
         message = cluster.condition("Stalled")["message"]
+        if self._names_kept_file(message):
+            return
         is_first = (cluster.meta.uid, cluster.meta.generation, CURRENT) not in self._judged
         if self.world.now_ms - self._obstructed_ms > NOTICE_MS or (is_first and self._is_revert_of_mistake()):
             raise Violation("verdict", f"the verdict is Failed, but the change can finish: {message}")
         if not self.faults() and not NAMES_CAUSE.search(message):
             raise Violation("verdict", f"the verdict is Failed, but names no field: {message}")
+
+    def _names_kept_file(self, message: str) -> bool:
+        """Return whether a message names a diverged file that would end with its Pod, which must stay."""
+        return any(
+            f"Pod {one.pod.name} " in message and DIVERGED in path and PurePath(path).name in message
+            for one in self.cluster.kubernetes.pods.values()
+            if not one.pod.claim
+            for path in one.disk
+        )
 
     def _may_have_changed(self) -> bool:
         """Return whether a fault may have undone what the operator saw."""
