@@ -14,6 +14,7 @@ from typing import Final
 # The module and the summary of each campaign. A module is imported only to run it, because imports are slow.
 CAMPAIGNS: Final = {
     "chaos": ("chaos_command", "Inject random faults under load, and check the history and the status."),
+    "client-limits": ("client_matrix.limits_command", "Check that Valkey needs what the matrix forgives."),
     "client-matrix": ("client_matrix.command", "Run client libraries through maintenance and failures."),
     "crash": ("crash", "Kill a server under load, and check its AOF."),
     "drift": ("memory.drift_command", "Keep a nearly full shard under steady load for hours."),

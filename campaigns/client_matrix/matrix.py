@@ -8,9 +8,10 @@ from __future__ import annotations
 
 import tempfile
 import threading
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
@@ -104,19 +105,20 @@ class Matrix:
 
 def _run_on(deployment: Deployment, clients: list[Application], event: Event) -> list[Outcome]:
     if event.is_outage:  # Asynchronous replication and the libraries' retries promise nothing here.
-        return _live_through(deployment, clients, event)
+        return live_through(clients, partial(event.happen, deployment))
     with Subscriber(deployment.service_ip(), deployment.password, **deployment.tls_options) as subscriber:
-        outcomes = _live_through(deployment, clients, event)
+        outcomes = live_through(clients, partial(event.happen, deployment))
     stored = stored_tokens(deployment, clients[0].cell.topology)
     return [audited(one, stored, subscriber) for one in outcomes]
 
 
-def _live_through(deployment: Deployment, clients: list[Application], event: Event) -> list[Outcome]:
+def live_through(clients: list[Application], happen: Callable[[], None]) -> list[Outcome]:
+    """Let the clients write while something happens, and return what each client noticed."""
     ended = threading.Event()
     with ThreadPoolExecutor(len(clients)) as pool:
         outcomes = [pool.submit(one.live_through, ended) for one in clients]
         try:
-            event.happen(deployment)
+            happen()
         finally:
             ended.set()
     return [one.result() for one in outcomes]

@@ -1,7 +1,8 @@
 """Decide whether a client noticed more of an event than it may.
 
 No client may be stranded. During maintenance, no write may take longer than `WAIT_S_MAX` or fail, except with
-an error in `LIBRARY_LIMITS`. docs/how-to/connect.md gives the cause and the remedy of each such error.
+an error in `LIBRARY_LIMITS`. docs/how-to/connect.md gives the cause and the remedy of each such error, and
+`limits_command.py` checks that Valkey causes it too.
 No write may be lost or run twice, and a connected subscriber must receive every message.
 The exception is a power cut, for which some libraries need the timeouts on that page.
 """
@@ -37,6 +38,11 @@ class LibraryLimit:
         return (self.library, self.topology) == (cell.library.removesuffix("+timeouts"), cell.topology) and (
             cell.has_tls or not self.needs_tls
         )
+
+    def occurrences(self, outcome: Outcome) -> int:
+        """Count the errors of a client that are of this kind."""
+        matching = [one for one in outcome.errors if re.search(self.pattern, one)]
+        return len(matching) if self.applies_to(outcome.cell) else 0
 
 
 # How each library reports a write that was in flight when its connection ended.
@@ -82,7 +88,7 @@ def fault(event: Event, outcome: Outcome) -> str:
         return "lost"
     if outcome.repeated_writes:
         return "repeated"
-    if len(outcome.errors) > sum(_explained(one, outcome) for one in LIBRARY_LIMITS):
+    if len(outcome.errors) > sum(min(one.occurrences(outcome), one.count_max) for one in LIBRARY_LIMITS):
         return "error"
     return "slow" if outcome.longest_s > WAIT_S_MAX else ""
 
@@ -93,9 +99,3 @@ def without_timeouts(outcome: Outcome) -> Outcome:
     # Some libraries send a write again after a timeout. The shortest such timeout is that of Jedis.
     repeated = (one for one in outcome.repeated if one.answered_s - one.sent_s < WAIT_S_MAX)
     return replace(outcome, answers=tuple(answers), repeated=tuple(repeated))
-
-
-def _explained(limit: LibraryLimit, outcome: Outcome) -> int:
-    """Count the errors that a limit accounts for."""
-    matching = [one for one in outcome.errors if re.search(limit.pattern, one)]
-    return min(len(matching), limit.count_max) if limit.applies_to(outcome.cell) else 0
