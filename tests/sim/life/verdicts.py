@@ -119,17 +119,21 @@ class Verdicts:
         """Return whether the obstacle had ended before this generation, which must then never fail."""
         return self._obstructed_ms < self.cluster.edited_ms and not self.faults()
 
+    def _wants_tiny_members(self) -> bool:
+        wanted = self.cluster.wanted
+        has_tiny_pods = wanted.memory == "none" and self.cluster.kubernetes.default_memory == TINY_MEMORY
+        has_tiny_volumes = wanted.volumes != "none" and wanted.size == TINY_SIZE
+        return wanted.memory == TINY_MEMORY or has_tiny_pods or has_tiny_volumes
+
     def _cannot_finish(self) -> bool:
         cluster, wanted = self.cluster, self.cluster.wanted
         kubernetes, spec = cluster.kubernetes, cluster.spec
-        has_tiny_pods = wanted.memory == "none" and kubernetes.default_memory == TINY_MEMORY
-        has_tiny_volumes = wanted.volumes != "none" and wanted.size == TINY_SIZE
         # Without a spare member, a shard needs an additional Pod to replace another.
         needs_extra = any(one.replicas <= (one.durability != "asynchronous") for one in cluster.layouts)
         shards = max(cluster.shards, len(cluster.members))
         lacks_quota = 0 < kubernetes.pods_max < shards * (spec.members_per_shard + needs_extra)
         cannot_hibernate = spec.hibernate and not wanted.can_hibernate
-        is_tiny = wanted.memory == TINY_MEMORY or has_tiny_pods or has_tiny_volumes
+        is_tiny = self._wants_tiny_members()
         return is_tiny or lacks_quota or cannot_hibernate or self._cannot_merge() or self._needs_resync()
 
     def _needs_resync(self) -> bool:
@@ -151,7 +155,10 @@ class Verdicts:
         self._small_pods.check_deletion(placed)
         if not cluster.is_running(placed.address):
             return
-        is_large = used_memory(cluster.cluster(placed.address).state.keyspaces) > TINY_DATA_BYTES
+        state = cluster.cluster(placed.address).state
+        if not state.replication.is_synced and not self._wants_tiny_members():
+            return  # This replica could not take over, and its successor has room too.
+        is_large = used_memory(state.keyspaces) > TINY_DATA_BYTES
         others = [one for one in cluster.pods_of(shard) if one is not placed and not one.pod.is_terminating]
         is_last = self._is_roomy(placed) and others and not any(map(self._is_roomy, others))
         if is_large and is_last and placed.pod.node not in cluster.cordoned:
