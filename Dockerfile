@@ -6,13 +6,13 @@
 # writes only to /data. /usr/share/doc/redoubt has the SBOM and the third-party notices.
 #   docker build --target server -t redoubt-server:0.1.0 .
 #   docker build --target operator -t redoubt-operator:0.1.0 .
-# BASE      a Debian-like image with python3 >= 3.11; `tools/lock` pins the default by digest
+# BASE      a Debian-like image with python3 >= 3.14; `tools/lock` pins the default by digest
 # REVISION  the abbreviated commit for `redoubt-server --version`, because the build context has no .git
 # VERSION   the release version for the image label
 # UPDATED   any text; a new value installs the security updates again instead of using the build cache
 # BUILD     release for the profile-guided server, or quick for a slower server that compiles sooner
 
-ARG BASE=python:3.13-slim-trixie@sha256:70729b46c69b4f1e97c4822c1af3df53a1476cf5ddc6c087c0c10bc3a5678c2f
+ARG BASE=python:3.14-slim-trixie@sha256:a2b82f3c48559aa0a8446d9af49826b6e2b2016f4cd2afabfe6013ec53729170
 # The licenses of everything that an image adds to its base. The build fails if a component needs another license.
 ARG SERVER_LICENSES="Apache-2.0 AND 0BSD AND Artistic-2.0 AND BSD-2-Clause AND BSD-3-Clause \
 AND BSD-3-Clause-Open-MPI AND BSL-1.0 AND CC0-1.0 AND GPL-3.0-or-later WITH GCC-exception-3.1 AND ICU AND ISC \
@@ -28,8 +28,8 @@ RUN apt-get update && DEBIAN_FRONTEND=noninteractive apt-get upgrade -y --no-ins
 
 FROM ${BASE} AS tools
 ENV PIP_DISABLE_PIP_VERSION_CHECK=1 PIP_NO_CACHE_DIR=1 PIP_ROOT_USER_ACTION=ignore
-RUN command -v cc >/dev/null && test -e "$(python3 -c 'import sysconfig; print(sysconfig.get_path("include"))')/Python.h" \
- || { apt-get update && apt-get install -y --no-install-recommends gcc libc6-dev \
+RUN command -v c++ >/dev/null && test -e "$(python3 -c 'import sysconfig; print(sysconfig.get_path("include"))')/Python.h" \
+ || { apt-get update && apt-get install -y --no-install-recommends g++ libc6-dev \
       $(test -x /usr/bin/python3 && echo python3-dev python3-venv) && rm -rf /var/lib/apt/lists/*; }
 WORKDIR /build
 COPY tools/locks/compile.lock ./

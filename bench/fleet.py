@@ -177,7 +177,7 @@ async def stay_idle(operator: Operator, report: Report) -> None:
     await asyncio.sleep(IDLE_S)  # Let the last metrics reach the status.
     before = await operator.spent()
     await asyncio.sleep(IDLE_S)
-    writes, requests, scrapes, seconds = map(sub, await operator.spent(), before)
+    writes, requests, scrapes, seconds = map(sub, await operator.spent(), before, strict=False)
     report.figure("API writes per idle minute", f"{writes:.0f}")
     text = (
         f"{requests / IDLE_S:.0f} requests, {scrapes / IDLE_S:.0f} scrapes, {seconds / IDLE_S:.0%} of a core"
@@ -223,7 +223,7 @@ def allow_files(files: int) -> None:
     try:
         most = max(files, resource.getrlimit(resource.RLIMIT_NOFILE)[1])
         resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
-    except (ValueError, OSError):
+    except ValueError, OSError:
         raise SystemExit(f"This run needs {files} open files. Raise ulimit -n or run as root.") from None
 
 

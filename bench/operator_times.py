@@ -376,7 +376,7 @@ def is_synced_replica(deployment: Deployment, host: str) -> bool:
     """Return whether a member is a synced replica with a working link."""
     try:
         status = deployment.member_status(host)
-    except (redis.exceptions.RedisError, OSError):
+    except redis.exceptions.RedisError, OSError:
         return False
     return status["role"] == "replica" and status["synced"] == "1" and status["link-up"] == "1"
 

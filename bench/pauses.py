@@ -18,7 +18,7 @@ from array import array
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final
 
 from bench.hot_path import START_MS, start, take
 from bench.support.report import BACKGROUND_TASKS, WRITE_HELP, Report
@@ -39,8 +39,6 @@ PAUSE_MS_MAX: Final = 2.0
 LIFETIME_MS: Final = 50_000
 BATCH: Final = 100
 
-T = TypeVar("T")
-
 
 class Pauses:
     """The durations of one kind of work, in milliseconds."""
@@ -55,7 +53,7 @@ class Pauses:
     def end(self) -> None:
         self.durations_ms.append((time.thread_time_ns() - self.began_ns) / 1e6)
 
-    def timed(self, work: Callable[[], T]) -> T:
+    def timed[T](self, work: Callable[[], T]) -> T:
         """Call `work`, record its CPU time, and return its result."""
         self.begin()
         done = work()

@@ -44,7 +44,7 @@ def is_serving(deployment: Deployment, gone: set[str]) -> bool:
             return {node.host for node in client.get_primaries()} <= hosts
         finally:
             client.close()
-    except (redis.exceptions.RedisError, redis.exceptions.RedisClusterException, OSError, RuntimeError):
+    except redis.exceptions.RedisError, redis.exceptions.RedisClusterException, OSError, RuntimeError:
         return False
 
 

@@ -94,7 +94,7 @@ def login(host: str, port: int, password: str, **options: Any) -> str:
         client.ping()
     except redis.exceptions.AuthenticationError as error:
         return str(error)
-    except (redis.exceptions.RedisError, OSError):
+    except redis.exceptions.RedisError, OSError:
         return ""
     finally:
         client.close()

@@ -12,14 +12,12 @@ from collections.abc import Callable
 from contextlib import ExitStack
 from pathlib import Path
 from random import Random, SystemRandom
-from typing import Any, TypeVar
+from typing import Any
 
 from bench.support.platforms import platform
 from bench.support.report import Report, where
 from campaigns.scenario import Rounds, Scenario
 from devcluster.deployment import Deployment
-
-AnyRounds = TypeVar("AnyRounds", bound=Rounds)
 
 
 def campaign_parser(description: str, *, rounds: int, has_kills: bool = False) -> argparse.ArgumentParser:
@@ -37,7 +35,7 @@ def campaign_parser(description: str, *, rounds: int, has_kills: bool = False) -
     return parser
 
 
-def run_rounds(
+def run_rounds[AnyRounds: Rounds](
     make: Callable[[Deployment, Random], AnyRounds], name: str, options: argparse.Namespace, section: str
 ) -> tuple[AnyRounds, Report, bool]:
     """Run the requested number of rounds on a cluster with this name.

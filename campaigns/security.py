@@ -259,7 +259,7 @@ class SecurityScenario:
             for address in self._deployment.addresses():
                 if ssl.PEM_cert_to_DER_cert(ssl.get_server_certificate(address)) != wanted:
                     return {}
-        except (RuntimeError, OSError, redis.RedisError):  # A Secret is being recreated, or a member starts.
+        except RuntimeError, OSError, redis.RedisError:  # A Secret is being recreated, or a member starts.
             return {}
         return content
 

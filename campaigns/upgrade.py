@@ -199,7 +199,7 @@ class UpgradeScenario:
         gap_s = max(one.journal.gap_since_s(began) for one in self._writers)
         excused = 0
         if self._has_killed_released:
-            excused = sum(map(_remove_released_faults, self._writers, errors_before))
+            excused = sum(map(_remove_released_faults, self._writers, errors_before, strict=False))
         note = f"{excused} LOADING errors from a restarted {RELEASED}" if excused else ""
         self.steps.append(Step(title, time.monotonic() - began, gap_s, note))
 

@@ -76,5 +76,5 @@ class ApiClient:
 def _message(content: bytes) -> str:
     try:
         return str(json.loads(content)["message"])
-    except (ValueError, KeyError):
+    except ValueError, KeyError:
         return content.decode(errors="replace")

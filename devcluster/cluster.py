@@ -292,7 +292,7 @@ class DevCluster:
             self.read("/api/v1/namespaces/default/serviceaccounts/default")
             if settings.mode == Mode.RESTRICTIVE:
                 self.read(WEBHOOK)
-        except (OSError, RuntimeError, ValueError):  # The API server is still starting.
+        except OSError, RuntimeError, ValueError:  # The API server is still starting.
             return False
         ready = [node for node in nodes if _is_node_ready(node)]
         return len(ready) >= settings.nodes

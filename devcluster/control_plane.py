@@ -182,5 +182,5 @@ def is_ready(state: State, settings: Settings) -> bool:
         context = ssl.create_default_context(cafile=str(state.pki / "ca.crt"))
         with urllib.request.urlopen(request, context=context, timeout=2) as answer:
             return bool(answer.status == 200)
-    except (OSError, urllib.error.URLError):
+    except OSError, urllib.error.URLError:
         return False

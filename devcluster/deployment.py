@@ -360,7 +360,7 @@ class Deployment:
                 continue
             try:
                 status = self.member_status(address)
-            except (redis.exceptions.RedisError, OSError):
+            except redis.exceptions.RedisError, OSError:
                 continue
             if status["role"] == "master" and status["phase"] == "assigned" and int(status["slots"]) > 0:
                 return pod
@@ -386,7 +386,7 @@ class Deployment:
         pods = [pod for pod in self.pods() if "deletionTimestamp" not in pod["metadata"]]
         try:
             states = [self.member_status(pod["status"]["podIP"]) for pod in pods]
-        except (redis.exceptions.RedisError, OSError, KeyError):
+        except redis.exceptions.RedisError, OSError, KeyError:
             return False
         replicas = [state for state in states if state["role"] == "replica"]
         masters = [state for state in states if state["role"] == "master" and state["phase"] == "assigned"]

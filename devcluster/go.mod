@@ -1,7 +1,7 @@
 // The programs of a Kubernetes control plane, pinned. devcluster/toolchain.py builds them if there is no package.
 module redoubt.dev/devcluster
 
-go 1.26.0
+go 1.27.0
 
 tool (
 	go.etcd.io/etcd/server/v3

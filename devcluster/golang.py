@@ -22,7 +22,7 @@ from devcluster import prebuilt
 from devcluster.progress import Progress
 from devcluster.state import cache_directory
 
-GO_OLDEST: Final = (1, 26)
+GO_OLDEST: Final = (1, 26)  # It downloads the newer toolchain that a go.mod requires.
 GO_PACKAGE: Final = "go-nocgo==1.26.3"
 TICK_S: Final = 0.5
 DOWNLOAD_TIMEOUT_S: Final = 600
@@ -79,7 +79,7 @@ def _go_version(go: str) -> tuple[int, ...]:
         answer = subprocess.run(
             [go, "version"], capture_output=True, text=True, env=environment, timeout=20
         ).stdout
-    except (OSError, subprocess.TimeoutExpired):
+    except OSError, subprocess.TimeoutExpired:
         return (0,)
     found = re.search(r"go(\d+)\.(\d+)", answer)
     return (int(found[1]), int(found[2])) if found else (0,)
@@ -89,6 +89,7 @@ def _install(go: str, arguments: list[str], target: Path, title: str, directory:
     """Run `go install` with a progress line. On failure, raise RuntimeError with the last output."""
     step = Progress(title)
     environment = os.environ | {"CGO_ENABLED": "0", "GOBIN": str(target), "GOFLAGS": "-buildvcs=false"}
+    environment["GOTOOLCHAIN"] = "auto"
     step.update("fetching modules")
     total = _package_count(go, arguments, environment, directory)
     command = [go, "install", "-v", "-trimpath", *arguments]

@@ -51,5 +51,5 @@ class Progress:
         try:
             self._out.write(text)
             self._out.flush()
-        except (OSError, ValueError):
+        except OSError, ValueError:
             pass

@@ -114,7 +114,7 @@ def _is_suitable(name: str, path: str) -> bool:
     arguments = ["version", "--client"] if name == "kubectl" else ["--version"]
     try:
         answer = subprocess.run([path, *arguments], capture_output=True, text=True, timeout=20).stdout
-    except (OSError, subprocess.TimeoutExpired):
+    except OSError, subprocess.TimeoutExpired:
         return False
     if name == "etcd":
         return re.search(r"etcd Version: 3\.[567]\.", answer) is not None

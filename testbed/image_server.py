@@ -65,9 +65,8 @@ def _apply_layer(file: IO[bytes], root: Path) -> None:
                 hidden = path.with_name(path.name.removeprefix(WHITEOUT))
                 run("rm", "-rf", *(path.parent.glob("*") if path.name == OPAQUE else [hidden]))
         files = [one for one in layer if not Path(one.name).name.startswith(WHITEOUT)]
-        # Debian 12's Python has no extraction filters, and Python 3.14's default refuses absolute links.
-        layer.extraction_filter = getattr(tarfile, "tar_filter", None)
-        layer.extractall(root, (_inside(root, one) for one in files))
+        # The default filter refuses absolute links.
+        layer.extractall(root, (_inside(root, one) for one in files), filter="tar")
 
 
 def _inside(root: Path, entry: tarfile.TarInfo) -> tarfile.TarInfo:

@@ -33,8 +33,8 @@ DEBIAN_PACKAGES: Final = {
     "strace": ("strace",),
     "systemd-analyze": ("systemd",),
 }
-NODE: Final = ("nodejs==22.22.2",)
-JAVA: Final = ("openjdk==21.0.9", "maven==3.9.11")
+NODE: Final = ("nodejs==26.10.0",)
+JAVA: Final = ("openjdk==25.0.2", "maven==3.9.16")
 CONDA_PACKAGES: Final = {"node": NODE, "npm": NODE, "java": JAVA, "mvn": JAVA}
 LIBRARY_DIRECTORIES: Final = (
     "usr/lib/*-linux-gnu",

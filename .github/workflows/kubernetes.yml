@@ -17,7 +17,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 350
     container:
-      image: python:3.11-bookworm # The tests download reference servers and tools from Debian.
+      image: python:3.14-bookworm # The tests download reference servers and tools from Debian.
       options: --privileged --init # The test cluster runs its Pods in namespaces.
     steps:
       - uses: actions/checkout@v5
@@ -35,7 +35,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 120
     container:
-      image: python:3.11-bookworm
+      image: python:3.14-bookworm
       options: --privileged --init
     env:
       BEHIND: ${{ matrix.behind }}

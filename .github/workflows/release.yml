@@ -44,7 +44,7 @@ jobs:
     strategy:
       matrix:
         runner: [ubuntu-24.04, ubuntu-24.04-arm]
-        python: [cp311, cp312, cp313, cp314]
+        python: [cp314]
     steps:
       - uses: actions/checkout@v5
       - run: REDOUBT_REVISION=${GITHUB_SHA::8} pipx run --spec 'cibuildwheel>=4.3,<5' cibuildwheel --output-dir wheelhouse
@@ -134,7 +134,7 @@ jobs:
       # pip selects the plugin's packages for this Python, so it must be the oldest that the plugin supports.
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.11"
+          python-version-file: .python-version
       - uses: sigstore/cosign-installer@v3
       - run: make install
       - run: IMAGES=0 WHEELS=0 tools/release dist

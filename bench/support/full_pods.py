@@ -107,7 +107,7 @@ class SteadyWriter(threading.Thread):
             pipeline.set(f"key:{random.randrange(self._keys)}", value)
         try:
             pipeline.execute()
-        except (redis.RedisError, redis.exceptions.RedisClusterException):
+        except redis.RedisError, redis.exceptions.RedisClusterException:
             return False
         return True
 

@@ -86,7 +86,7 @@ class Member:
             while await reader.readuntil(b"\r\n\r\n"):
                 if not self.is_silent:
                     writer.write(METRICS % (len(SAMPLES), SAMPLES))
-        except (asyncio.IncompleteReadError, ConnectionError):
+        except asyncio.IncompleteReadError, ConnectionError:
             pass  # The operator closed the connection.
         finally:
             writer.close()

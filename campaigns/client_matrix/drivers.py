@@ -38,7 +38,7 @@ LANGUAGES: Final = {
 WAITING_FOR_TCP: Final = ("ioredis", "node-redis", "go-redis", "Lettuce")
 # Each of them has a variant with the options that docs/how-to/connect.md recommends.
 VARIANTS: Final = LANGUAGES | {f"{one}+timeouts": LANGUAGES[one] for one in WAITING_FOR_TCP}
-PYTHON_PACKAGES: Final = ("redis==8.2.1", "valkey-glide==2.6.2")
+PYTHON_PACKAGES: Final = ("redis==8.2.1", "valkey-glide==2.7.0")
 NODE_PACKAGES: Final = ("ioredis@6.2.0", "redis@6.4.0")
 JAVA_PROJECT: Final = """\
 <project xmlns="http://maven.apache.org/POM/4.0.0">

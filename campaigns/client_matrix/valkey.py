@@ -39,7 +39,7 @@ class Member(ServerProcess):
     def answers(self) -> bool:
         try:
             self.ask("PING")
-        except (OSError, RuntimeError):
+        except OSError, RuntimeError:
             return False
         return True
 

@@ -95,7 +95,7 @@ class Probe:
         try:
             with closing(Connection(service, self._password())) as connection:
                 [value] = connection.ask([["GET", KEYS[0]]])
-        except (Refused, Unanswered):
+        except Refused, Unanswered:
             return ""
         return f"GET: {value.text.decode()}" if isinstance(value, ErrorReply) else ""
 

@@ -79,7 +79,7 @@ class SingleAttemptClient:
             opening = [["ASKING"]] if is_asking else []
             try:
                 replies = self._connection(address).ask([*opening, *commands])[len(opening) :]
-            except (Refused, Unanswered):
+            except Refused, Unanswered:
                 self._connections.pop(address, None)
                 self._owners.pop(key, None)
                 raise

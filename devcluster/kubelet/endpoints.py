@@ -95,7 +95,7 @@ class EndpointWriter:
                     pods[namespace].append(pod)
             concerned = [one for one in services if one["metadata"]["namespace"] in pods]
             slices = [endpoint_slice(one, pods[one["metadata"]["namespace"]]) for one in concerned]
-            done = await asyncio.gather(*map(self._write, concerned, slices))
+            done = await asyncio.gather(*map(self._write, concerned, slices, strict=False))
             failed = {
                 one["metadata"]["namespace"]
                 for one, is_done in zip(concerned, done, strict=True)

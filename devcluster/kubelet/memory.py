@@ -59,7 +59,7 @@ def resident_bytes(pid: int) -> int:
     try:
         with open(f"/proc/{pid}/statm", "rb", buffering=0) as file:
             return int(file.read(128).split()[1]) * PAGE
-    except (OSError, IndexError):
+    except OSError, IndexError:
         return 0
 
 
@@ -70,6 +70,6 @@ def proportional_bytes(pid: int) -> int:
             for line in file:
                 if line.startswith("Pss:"):
                     return int(line.split()[1]) * 1024
-    except (OSError, IndexError):
+    except OSError, IndexError:
         pass
     return resident_bytes(pid)

@@ -15,9 +15,9 @@ import os
 import stat
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from typing import Final, Literal, Protocol, TypeAlias
+from typing import Final, Literal, Protocol
 
-Kind: TypeAlias = Literal["directory", "file", "link", "other", "missing"]
+type Kind = Literal["directory", "file", "link", "other", "missing"]
 LINKS_FOLLOWED_MAX: Final = 40  # The kernel's limit.
 FRESH: Final = {"tmp": 0o1777, "run": 0o755}
 
@@ -64,8 +64,8 @@ class _Directory:
     entries: dict[str, _Node] = field(default_factory=dict)
 
 
-_Node: TypeAlias = _Bind | _Link | _Directory
-Step: TypeAlias = list[str | int | bool]
+type _Node = _Bind | _Link | _Directory
+type Step = list[str | int | bool]
 
 
 def plan_root(host: Host, exposed: Sequence[str], mounts: Sequence[Mount]) -> list[Step]:

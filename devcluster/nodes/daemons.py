@@ -81,6 +81,6 @@ def _start_time(process_id: int) -> str:
     """Return the start time of a process in clock ticks, or "" if the process has exited."""
     try:
         fields = Path(f"/proc/{process_id}/stat").read_text().rpartition(")")[2].split()
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return ""
     return "" if fields[0] == "Z" else fields[START_TIME_FIELD]

@@ -104,5 +104,5 @@ def revision() -> str:
     command = ["git", "rev-parse", "--short=8", "HEAD"]
     try:
         return subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=True).stdout.strip()
-    except (OSError, subprocess.CalledProcessError):
+    except OSError, subprocess.CalledProcessError:
         return "00000000"

@@ -8,9 +8,7 @@ from __future__ import annotations
 import sys
 import time
 from collections.abc import Iterator, Sequence
-from typing import Final, TypeVar
-
-T = TypeVar("T")
+from typing import Final
 
 PREFIX: Final = "Redoubt build"
 INTERVAL_S: Final = 10
@@ -24,7 +22,7 @@ def report(text: str) -> None:
     sys.stderr.flush()
 
 
-def counted(title: str, items: Sequence[T]) -> Iterator[T]:
+def counted[T](title: str, items: Sequence[T]) -> Iterator[T]:
     """Yield the items, and report the position at intervals."""
     due = 0.0
     for number, item in enumerate(items, 1):

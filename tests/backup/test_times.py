@@ -78,7 +78,7 @@ def test_fractions_and_special_times_are_exact(text: str, time_ms: int) -> None:
         ("Sat Jan 31 14:05:00 CST 2026", "time zone CST is ambiguous"),
         ("2026-01-31 14:05 IST", "time zone IST is ambiguous"),
         ("Mon Jan 31 14:05:00 UTC 2026", "that date is a Saturday"),
-        ("2026-02-30", "day is out of range|day 30 must be in range"),  # Reworded in Python 3.14.
+        ("2026-02-30", "day 30 must be in range"),
         ("2026-01-31 14:05 pm", "with AM or PM"),
         ("2026-01-31 14:05 +25:00", "less than 24 hours"),
         ("1769868300", "@SECONDS"),

@@ -68,7 +68,7 @@ def client(bare: Installed, shop: str) -> Iterator[Callable[[str], bool]]:
             with redis.cluster.RedisCluster(startup_nodes=nodes, password=password) as connected:
                 connected.set(key, "here")
                 return bool(connected.get(key) == b"here")
-        except (redis.RedisError, redis.exceptions.RedisClusterException):
+        except redis.RedisError, redis.exceptions.RedisClusterException:
             return False
 
     yield is_served

@@ -20,7 +20,7 @@ from testbed.pods.shard import running_shard
 from testbed.processes import ROOT
 from tests.clients.redis_py_suite import REDIS_PY, TEST_PACKAGES, matches_list, outcomes, suite_profile
 
-FAKEREDIS: Final = "fakeredis==2.42.0"
+FAKEREDIS: Final = "fakeredis==2.42.1"
 PACKAGES: Final = (*TEST_PACKAGES, REDIS_PY, FAKEREDIS, "ujson", "valkey", "jsonpath-ng", "pyprobables")
 # fakeredis expects its real server on this port.
 PORT: Final = 6390

@@ -6,9 +6,9 @@ from typing import Final
 
 from testbed.client_libraries import class_path_with, node_path_with, python_with
 
-PYTHON_PACKAGES: Final = ("celery[redis]==5.7.0", "rq==3.1.0", "cachelib==0.17.0", "django==5.2.*")
+PYTHON_PACKAGES: Final = ("celery[redis]==5.7.0", "rq==3.1.0", "cachelib==0.17.2", "django==6.1.*")
 JSON_PACKAGES: Final = ("redis-om==1.2.0", "langchain-redis==0.2.6")
-NODE_PACKAGES: Final = ("ioredis@5", "bullmq@5")
+NODE_PACKAGES: Final = ("ioredis@6", "bullmq@6")
 JEDIS: Final = """\
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>

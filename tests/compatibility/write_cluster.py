@@ -71,7 +71,7 @@ def answers(deployment: Deployment, address: str) -> Json:
     try:
         client = deployment.client(address)
         return {question: plain(client.execute_command(*question.split())) for question in QUESTIONS}
-    except (redis.exceptions.RedisError, OSError, RuntimeError):
+    except redis.exceptions.RedisError, OSError, RuntimeError:
         return {}
 
 

@@ -206,7 +206,7 @@ def same_scores(expected: Any, found: Any) -> bool:
     if type(expected) is not type(found):
         return False
     if isinstance(expected, list):
-        return len(expected) == len(found) and all(map(same_scores, expected, found))
+        return len(expected) == len(found) and all(map(same_scores, expected, found, strict=False))
     if isinstance(expected, bytes) and expected != found:
         return _is_double(expected) and _is_double(found) and float(expected) == float(found)
     return bool(expected == found)

@@ -31,7 +31,7 @@ def test_memory_grows_ahead_of_a_filling_writer(deployment: Deployment) -> None:
         try:
             with deployment.client(deployment.master_of(0)["status"]["podIP"]) as client:
                 memory = client.info("memory")
-        except (redis.ConnectionError, LookupError):
+        except redis.ConnectionError, LookupError:
             assert not can_resize_pods()  # An older Kubernetes gets a rolling update.
             return False
         return bool(memory["used_memory"] < 0.9 * memory["maxmemory"])

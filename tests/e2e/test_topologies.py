@@ -281,7 +281,7 @@ def speak(deployment: Deployment) -> set[str]:
             with redis.Redis(host, port, password=deployment.password) as client:
                 modes.add(client.info("server")["redis_mode"])
         # On a real node, nothing answers at the address of a Pod that was just deleted.
-        except (redis.exceptions.ConnectionError, redis.exceptions.TimeoutError):
+        except redis.exceptions.ConnectionError, redis.exceptions.TimeoutError:
             modes.add("away")
     return modes
 

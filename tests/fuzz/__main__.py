@@ -24,7 +24,7 @@ from tests import native, sanitizers
 from tests.fuzz.catalog import TARGETS
 
 # atheris has wheels for few platforms, so it is not a dependency of the project.
-ATHERIS: Final = "atheris==3.0.0"
+ATHERIS: Final = "atheris==3.1.0"
 RESULTS: Final = ROOT / "build" / "fuzz"
 REPLAY: Final = """
 import sys

@@ -10,7 +10,11 @@ from packaging.utils import canonicalize_name
 
 from testbed.processes import ROOT
 
-EXTRAS = {"compile": ["compile", "server"], "server": ["search"], "operator": ["operator"]}
+EXTRAS = {
+    "compile": ["compile", "server"],
+    "server": ["search", "phonetic"],
+    "operator": ["operator", "phonetic"],
+}
 
 
 def pins(path: str) -> dict[str, str]:

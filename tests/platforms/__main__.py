@@ -34,7 +34,7 @@ def main() -> int:
         print(f"== {name}", flush=True)
         try:
             CHECKS[name]()
-        except (AssertionError, OSError, RuntimeError, Violation, subprocess.SubprocessError):
+        except AssertionError, OSError, RuntimeError, Violation, subprocess.SubprocessError:
             traceback.print_exc()
             failed.append(name)
     print(f"Failed: {', '.join(failed)}" if failed else f"Passed: {', '.join(names)}")

@@ -16,7 +16,7 @@ from typing import Final
 from devcluster import prebuilt
 from testbed import debian
 
-COMPILER: Final = "gcc==12.4.0"
+COMPILER: Final = "gcc==16.2.0"
 
 
 def build_variables() -> dict[str, str]:

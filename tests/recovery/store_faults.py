@@ -12,7 +12,6 @@ from collections import Counter
 from collections.abc import Callable
 from functools import partial
 from itertools import count
-from typing import TypeVar
 
 from testbed.preloaded import BACKUP
 from tests.recovery.backups import Store, covers, ranges_of, time_ms, time_text
@@ -31,7 +30,6 @@ ARCHIVE_OPTIONS = ("--every", "1")
 # Later requests of an archiver only repeat the cycle of uploads.
 ARCHIVE_REQUESTS_MAX = 14
 
-Case = TypeVar("Case")
 Check = Callable[[Process, Deployment], None]
 
 
@@ -192,7 +190,7 @@ class StoreFaults:
         place = ("--store", f"s3://{BUCKET}/{prefix}", "--endpoint", server.endpoint)
         return Store(self.scenario, *place, *patience, *self.key_options)
 
-    def _sample(self, cases: list[Case]) -> list[Case]:
+    def _sample[Case](self, cases: list[Case]) -> list[Case]:
         return self.random.sample(cases, min(len(cases), self.cases_max or len(cases)))
 
     def _arm(self, index: int, verb: str) -> Fault:

@@ -192,7 +192,7 @@ class ToolScenario(Scenario):
             cutover = self._follow("cutover")
             try:
                 self.workload.until(cutover.has_exited, "the cutover ends")
-            except (WriteRefused, ConnectionError):
+            except WriteRefused, ConnectionError:
                 self.machine.until(cutover.has_exited, "the cutover ends")
             if cutover.reason() != "TooFarBehind":  # A busy machine may need another attempt.
                 break

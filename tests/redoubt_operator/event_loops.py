@@ -10,14 +10,12 @@ import selectors
 import time
 from collections.abc import Coroutine
 from types import SimpleNamespace
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 from unittest.mock import patch
 
 import uvloop
 
 from redoubt_operator.observe import members
-
-T = TypeVar("T")
 
 HANG_S: Final = 120.0
 ITERATION_S: Final = 0.0001
@@ -27,7 +25,7 @@ LOOP_CLOCK: Final = SimpleNamespace(**vars(time) | {"monotonic": lambda: asyncio
 """Replaces the `time` module of code that measures a timeout with `time.monotonic`."""
 
 
-def run(scenario: Coroutine[Any, Any, T]) -> T:
+def run[T](scenario: Coroutine[Any, Any, T]) -> T:
     """Run a scenario whose clients and fake servers share one event loop.
 
     The loop's clock advances only while the loop waits. A timeout therefore expires only if no fake server
@@ -37,7 +35,7 @@ def run(scenario: Coroutine[Any, Any, T]) -> T:
         return runner.run(asyncio.wait_for(scenario, HANG_S))
 
 
-def run_with_real_servers(scenario: Coroutine[Any, Any, T]) -> T:
+def run_with_real_servers[T](scenario: Coroutine[Any, Any, T]) -> T:
     """Run a scenario on uvloop, as the operator does, with much longer timeouts for server processes."""
     timeout = asyncio.timeout
     with (

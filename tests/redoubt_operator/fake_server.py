@@ -89,7 +89,7 @@ class FakeServer:
                         if argv[0] == self.silent_from:
                             await asyncio.sleep(3600)
                     writer.write(encoded(self._reply(argv)))
-        except (ConnectionError, asyncio.CancelledError):
+        except ConnectionError, asyncio.CancelledError:
             pass
         finally:
             self._writers.discard(writer)

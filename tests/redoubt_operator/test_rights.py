@@ -43,6 +43,7 @@ from redoubt_operator.model.actions import (
     RestoreCa,
     RestoreCertificate,
     RetainCa,
+    ServerAction,
     SignAuthority,
     StoreCertificate,
     StorePasswords,
@@ -174,8 +175,8 @@ def test_the_roles_grant_exactly_the_permissions_that_the_operator_uses(
         asked.update(right(method, path) for method, path, _ in api.requests)
 
     run(scenario())
-    to_servers = {one for one in get_args(Action) if "target" in {field.name for field in fields(one)}}
-    assert done == set(get_args(Action)) - to_servers
+    others = set(get_args(Action.__value__)) - {ServerAction}
+    assert done == {one for one in others if "target" not in {field.name for field in fields(one)}}
     assert asked | FOR_OWNER_REFERENCES == granted(MANIFEST.read_text()) == granted(charted())
 
 

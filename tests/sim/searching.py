@@ -16,7 +16,7 @@ SCHEMA = "color TAG rank NUMERIC SORTABLE body TEXT point VECTOR FLAT 6 TYPE FLO
 CREATE = ("FT.CREATE", "things", "PREFIX", 1, "thing:", "SCHEMA", *SCHEMA.split())
 ATTEMPTS_MAX = 500
 # Yields (address, word, ...), and receives the reply.
-Script = Generator[tuple[Any, ...], Any, None]
+Script = Generator[tuple[Any, ...], Any]
 
 
 class Searching(Moving):

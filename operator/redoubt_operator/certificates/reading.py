@@ -234,7 +234,7 @@ def _has_root(
 def _has_signed(issuer: x509.Certificate, other: x509.Certificate) -> bool:
     try:
         other.verify_directly_issued_by(issuer)
-    except (ValueError, TypeError, InvalidSignature):
+    except ValueError, TypeError, InvalidSignature:
         return False
     return True
 

@@ -158,7 +158,7 @@ class ConsoleServer:
         try:
             asked = await request.json()
             name, where = str(asked["order"]), str(asked.get("where", ""))
-        except (ValueError, KeyError, TypeError, AttributeError):
+        except ValueError, KeyError, TypeError, AttributeError:
             raise web.HTTPBadRequest(
                 text='Expected a JSON body such as {"order": "switchover", "where": "0"}'
             ) from None

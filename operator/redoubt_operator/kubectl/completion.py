@@ -114,7 +114,7 @@ async def _names(line: _Line) -> list[str]:
                 return await _list_names(connection.kube, namespace, line)
             finally:
                 await connection.kube.close()
-    except (ApiError, KubeconfigError, NoSuchCluster, TimeoutError):
+    except ApiError, KubeconfigError, NoSuchCluster, TimeoutError:
         return []
 
 

@@ -155,7 +155,7 @@ def _results(manifest: Json, operation: Operation) -> list[Json]:
     """Return the row in the status and the results of earlier requests, newest first."""
     try:
         earlier = json.loads(_annotation(manifest, operation.results_annotation))
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         earlier = []
     rows = [
         (manifest.get("status") or {}).get(operation.row),

@@ -16,7 +16,7 @@ import time
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
-from typing import Final, TypeVar
+from typing import Final
 
 from rich.console import Console
 from rich.text import Text
@@ -31,8 +31,6 @@ from redoubt_operator.kubectl.terminal import print_lines, width_of
 from redoubt_operator.model.observation import Role
 from redoubt_operator.model.sample import Sample
 from redoubt_operator.observe.samples import OFFSET, History
-
-T = TypeVar("T")
 
 clock: Final = time.monotonic
 APART_S: Final = 1.0
@@ -108,7 +106,7 @@ class Scraper:
                 yield Line(namespace, pod, role, sample)
 
 
-async def show_top(
+async def show_top[T](
     scrape: Callable[[], Awaitable[T]],
     render: Callable[[T, str, int | None], list[Text]],
     console: Console,

@@ -8,7 +8,7 @@ so do not rename them. A `shard` of None means the whole cluster. `lanes.py` say
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import Any, Literal, TypeAlias
+from typing import Any, Literal
 
 from redoubt_operator.model.action_target import ActionTarget as ActionTarget
 from redoubt_operator.model.certificate_actions import (
@@ -524,7 +524,7 @@ class RecordEvent:
 
 
 # The actions that consist of a single server command.
-ServerAction: TypeAlias = (
+type ServerAction = (
     RaiseLease
     | AcceptDataLoss
     | SetConfigEpoch
@@ -545,7 +545,7 @@ ServerAction: TypeAlias = (
     | ResyncSite
     | LeaveSite
 )
-Action: TypeAlias = (
+type Action = (
     ApplyObject
     | CreateSecret
     | StorePasswords

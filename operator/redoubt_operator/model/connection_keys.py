@@ -47,7 +47,7 @@ def recorded_keys(secret: Mapping[str, Any]) -> dict[str, str]:
     """Return the templates that a Secret records. A malformed record counts as empty."""
     try:
         return valid_entries(json.loads(secret["metadata"]["annotations"][RECORD]))
-    except (KeyError, ValueError, TypeError, AttributeError):
+    except KeyError, ValueError, TypeError, AttributeError:
         return {}
 
 

@@ -7,14 +7,14 @@ tool has set. An object without additions has no record.
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from redoubt_operator.model.names import GROUP
 
 RECORD: Final = f"{GROUP}/customized"
 PARTS: Final = ("labels", "annotations")
 
-CustomMetadata: TypeAlias = Mapping[str, Mapping[str, Any]]
+type CustomMetadata = Mapping[str, Mapping[str, Any]]
 """Entries by part. Any part besides `PARTS` is only recorded, and the caller applies that part."""
 
 
@@ -46,7 +46,7 @@ def recorded(metadata: Mapping[str, Any]) -> CustomMetadata:
     try:
         record = json.loads((metadata.get("annotations") or {})[RECORD])
         return {part: dict(entries) for part, entries in record.items()}
-    except (KeyError, ValueError, TypeError, AttributeError):
+    except KeyError, ValueError, TypeError, AttributeError:
         return {}
 
 

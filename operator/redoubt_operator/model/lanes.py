@@ -6,7 +6,7 @@ nor a Pod that a quota refuses can block a failover. Each server has another lan
 Each Pod has a lane for its labels.
 """
 
-from typing import Final, Literal, TypeAlias
+from typing import Final, Literal
 
 from redoubt_operator.model.actions import (
     Action,
@@ -42,7 +42,7 @@ from redoubt_operator.model.certificate_actions import (
 )
 from redoubt_operator.model.selector_tags import tags_in
 
-Lane: TypeAlias = tuple[Literal["objects", "servers", "passwords", "events"], int | str | None]
+type Lane = tuple[Literal["objects", "servers", "passwords", "events"], int | str | None]
 
 OPTIONAL_WRITES: Final = (PublishConnection, RetainCa)
 """No member needs these Secrets, so a rejected write must not delay any other work."""

@@ -9,7 +9,7 @@ All values are frozen and hold no clients, so a test can write an observation as
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import Any, Final, TypeAlias, TypeVar
+from typing import Any, Final
 
 from redoubt_operator.model.certificate import Certificate, RetainedCa
 from redoubt_operator.model.connection import ConnectionSecret
@@ -25,9 +25,7 @@ from redoubt_operator.model.sites import SiteSecrets
 from redoubt_operator.model.slots import SlotRange
 from redoubt_operator.model.user_requests import UserRequests
 
-T = TypeVar("T")
-
-Manifest: TypeAlias = Mapping[str, Any]
+type Manifest = Mapping[str, Any]
 """A Kubernetes object as JSON."""
 
 
@@ -39,7 +37,7 @@ class Unknown:
     since_s: float
 
 
-Seen: TypeAlias = T | Unknown
+type Seen[T] = T | Unknown
 
 # The reason when the kernel of a server's host reports that nothing listens on the port.
 CONNECTION_REFUSED: Final = "connection refused"
@@ -134,7 +132,7 @@ class Resize:
     since_s: float = 0.0
 
 
-Quantities: TypeAlias = tuple[tuple[str, str, str], ...]
+type Quantities = tuple[tuple[str, str, str], ...]
 """A container's requests and limits, sorted, such as (`limits`, `memory`, `1Gi`). Equal values are shared."""
 
 

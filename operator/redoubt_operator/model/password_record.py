@@ -88,7 +88,7 @@ class PasswordRecord:
     is_nopass: bool = False
     """Whether `default` needs no password. Requires stage USED."""
 
-    def with_nopass(self) -> "PasswordRecord":
+    def with_nopass(self) -> PasswordRecord:
         """Return the record of a cluster whose `default` user needs no password."""
         return replace(self, accounts=InternalUserStage.USED, is_nopass=True)
 
@@ -201,7 +201,7 @@ def _read_record(data: Mapping[str, str], keyring: Keyring) -> PasswordRecord | 
             accounts,
             written.get("nopass") is True,
         )
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         return None
     return record if [one.state for one in passwords].count(PasswordState.WORKING) == 1 else None
 

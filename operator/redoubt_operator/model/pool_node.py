@@ -45,7 +45,7 @@ class PoolNode:
         try:
             required = affinity.get("nodeAffinity", {}).get("requiredDuringSchedulingIgnoredDuringExecution")
             is_selected = not required or any(map(self._matches, required["nodeSelectorTerms"]))
-        except (AttributeError, KeyError, IndexError, TypeError, ValueError):
+        except AttributeError, KeyError, IndexError, TypeError, ValueError:
             return False  # The CRD does not check an affinity. Kubernetes would reject the Pod.
         return is_selected and all(any(map(one.is_tolerated_by, tolerations)) for one in self.taints)
 

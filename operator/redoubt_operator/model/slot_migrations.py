@@ -64,7 +64,7 @@ class MigrationJournal:
     def unfinished(self) -> tuple[PlannedMigration, ...]:
         return tuple(move for move in self.moves if not move.is_over)
 
-    def with_moves(self, moves: Iterable[PlannedMigration]) -> "MigrationJournal":
+    def with_moves(self, moves: Iterable[PlannedMigration]) -> MigrationJournal:
         return replace(self, moves=tuple(moves))
 
 

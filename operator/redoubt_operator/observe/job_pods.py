@@ -66,6 +66,6 @@ async def progress_of(pod: JobPod) -> Mapping[str, Any]:
     try:
         async with aiohttp.ClientSession(timeout=timeout) as session:
             body = await get_from_pod(session, pod.ip, names.PORT_PROGRESS, "/")
-    except (aiohttp.ClientError, TimeoutError, OSError):
+    except aiohttp.ClientError, TimeoutError, OSError:
         return {}
     return projection.job_report(body)

@@ -101,7 +101,7 @@ async def query_all(
     if all(found):
         return list(filter(None, found))
     # The other members may have replied before the election.
-    return list(await asyncio.gather(*map(query_again, addresses, found)))
+    return list(await asyncio.gather(*map(query_again, addresses, found, strict=False)))
 
 
 async def query_member(pool: ConnectionPool, address: Address, keyring: Keyring, queries: Queries) -> Member:

@@ -9,7 +9,6 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Awaitable, Callable, Mapping
-from typing import TypeVar
 
 from redoubt_operator.kube.client import Kube
 from redoubt_operator.kube.errors import ApiError
@@ -35,10 +34,8 @@ from redoubt_operator.observe import projection
 from redoubt_operator.observe.ownership import as_foreign, is_own
 from redoubt_operator.resource import references
 
-T = TypeVar("T")
 
-
-async def or_unknown(request: Awaitable[T]) -> Seen[T]:
+async def or_unknown[T](request: Awaitable[T]) -> Seen[T]:
     """Await an API request, and return `Unknown` if the request fails."""
     try:
         return await request
@@ -53,7 +50,7 @@ async def read_secret(kube: Kube, namespace: str, name: str) -> Seen[Json | None
     return await or_unknown(kube.get(SECRETS, namespace, name))
 
 
-async def list_labelled(
+async def list_labelled[T](
     kube: Kube, resource: Resource, key: Key, project: Callable[[Json], T], *, is_live: bool = False
 ) -> Seen[tuple[T, ...]]:
     """List and project the objects that have the cluster's label, sorted by name."""

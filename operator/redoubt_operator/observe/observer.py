@@ -15,7 +15,7 @@ import time
 from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, replace
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from redoubt_operator.certificates.host_names import address_names
 from redoubt_operator.kube.client import Kube
@@ -87,7 +87,7 @@ from redoubt_operator.resource.tls import PHASE_NAMES
 from redoubt_operator.resource.topology import Topology, optional_services
 from redoubt_operator.servers.connections import Address, ConnectionPool
 
-Masters: TypeAlias = Mapping[str, members.LastMaster]  # By Pod uid.
+type Masters = Mapping[str, members.LastMaster]  # By Pod uid.
 NONE: Final[Masters] = {}
 
 

@@ -222,7 +222,7 @@ def job_report(text: str | bytes) -> Mapping[str, Any]:
     """Parse the progress or the final report of a job Pod. Anything but a JSON object counts as empty."""
     try:
         report = json.loads(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return {}
     return report if isinstance(report, dict) else {}
 

@@ -36,5 +36,5 @@ async def wait_for_promotion(
 async def _status(pool: ConnectionPool, uid: str) -> MemberStatus | None:
     try:
         return status_of(await pool.existing(uid).call("REDOUBT", "STATUS"))
-    except (ConnectionFailed, CommandRefused, ValueError, TypeError):
+    except ConnectionFailed, CommandRefused, ValueError, TypeError:
         return None  # The next reconcile reports the failure.

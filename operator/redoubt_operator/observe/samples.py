@@ -105,7 +105,7 @@ def read_series(text: str) -> dict[str, float]:
         rest = (line[labels_end + 1 :] if name_end > 0 else line[len(name) :]).split()
         try:
             value = float(rest[0])
-        except (IndexError, ValueError):
+        except IndexError, ValueError:
             continue
         if not abs(value) <= VALUE_MAX:  # NaN fails every comparison.
             continue
@@ -134,7 +134,7 @@ class History:
     def add(self, taken_at_s: float, values: dict[str, float]) -> None:
         """Add a scrape. A decreased counter means a restart, which clears the history."""
         counters = array("d", [taken_at_s, *(values.get(name, 0.0) for name in _COUNTERS)])
-        if self._counters and any(map(lt, counters[1:], self._counters[-1][1:])):
+        if self._counters and any(map(lt, counters[1:], self._counters[-1][1:], strict=False)):
             self._counters.clear()
         self._counters.append(counters)
         self._newest = values
@@ -149,7 +149,7 @@ class History:
         if not self._counters:
             return None
         last, taken_at_s = self._newest, self._counters[-1][0]
-        elapsed_s, *grown = map(sub, self._counters[-1], self._counters[0])
+        elapsed_s, *grown = map(sub, self._counters[-1], self._counters[0], strict=False)
         growth = dict(zip(_COUNTERS, grown, strict=True))
 
         def rate(name: str) -> float:

@@ -206,7 +206,7 @@ def check_schedule(spec: ScheduleSpec, faults: list[str]) -> None:
     """Add a fault for an unknown time zone or an invalid cron expression."""
     try:
         zone = ZoneInfo(spec.time_zone)
-    except (OSError, ValueError, KeyError):
+    except OSError, ValueError, KeyError:
         faults.append(f"spec.timeZone: unknown time zone {spec.time_zone!r}")
         return
     from cronsim import CronSim, CronSimError  # Loaded only if a schedule exists.

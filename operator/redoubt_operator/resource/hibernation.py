@@ -51,7 +51,7 @@ def check_hibernation_schedule(times: HibernationSchedule, where: str, faults: l
 
     try:
         times.next_times(datetime(2024, 1, 1, tzinfo=UTC).timestamp())
-    except (OSError, KeyError):
+    except OSError, KeyError:
         faults.append(f"{where}.timeZone: unknown time zone {times.time_zone!r}")
     except (CronSimError, StopIteration) as error:
         faults.append(

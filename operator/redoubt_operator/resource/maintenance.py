@@ -64,8 +64,8 @@ class MaintenanceWindow:
             return f"{where}.duration: expected a duration from 1m to 31d, found {self.duration!r}"
         try:
             self.start_s(datetime(2024, 1, 1, tzinfo=UTC).timestamp())
-        except (CronSimError, StopIteration):
+        except CronSimError, StopIteration:
             return f"{where}.schedule: {self.schedule!r} is not a cron expression that ever runs"
-        except (OSError, KeyError, ValueError):
+        except OSError, KeyError, ValueError:
             return f"{where}.timeZone: unknown time zone {self.time_zone!r}"
         return ""

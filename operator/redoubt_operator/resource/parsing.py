@@ -9,11 +9,9 @@ from dataclasses import MISSING, Field, fields, is_dataclass
 from enum import StrEnum
 from functools import cache
 from types import NoneType, UnionType
-from typing import Any, TypeVar, cast, get_args, get_origin, get_type_hints
+from typing import Any, cast, get_args, get_origin, get_type_hints
 
 from redoubt_operator.resource import duration, quantity
-
-T = TypeVar("T")
 
 
 def camel(name: str) -> str:
@@ -65,7 +63,7 @@ def without_none(hint: Any) -> Any:
     return hint
 
 
-def read_object(cls: type[T], raw: Any, path: str, faults: list[str]) -> T | None:
+def read_object[T](cls: type[T], raw: Any, path: str, faults: list[str]) -> T | None:
     """Parse a spec object into its dataclass, and append each validation error to `faults`."""
     if not isinstance(raw, Mapping):
         faults.append(f"{path}: expected an object, found {raw!r}")

@@ -5,7 +5,7 @@ A template inherits further fields from `pod_extensions.py`.
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import Any, TypeAlias
+from typing import Any
 
 from redoubt_operator.model.names import GROUP
 from redoubt_operator.resource import references
@@ -13,7 +13,7 @@ from redoubt_operator.resource.field_metadata import about
 from redoubt_operator.resource.memory import Resources
 from redoubt_operator.resource.pod_extensions import PodExtensions, check_extensions
 
-Json: TypeAlias = Any
+Json = Any  # No `type` statement, because the parser and the CRD compare the type hints with `Any`.
 
 
 @dataclass(frozen=True, slots=True)

@@ -4,10 +4,10 @@ A path is a tuple of API names, such as `("storage", "className")`. A list count
 """
 
 from collections.abc import Iterator, Mapping
-from typing import Any, TypeAlias
+from typing import Any
 
-Path: TypeAlias = tuple[str, ...]
-Raw: TypeAlias = Mapping[str, Any]
+type Path = tuple[str, ...]
+type Raw = Mapping[str, Any]
 
 
 def leaves(raw: Raw, above: Path = ()) -> Iterator[tuple[Path, Any]]:

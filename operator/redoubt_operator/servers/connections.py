@@ -226,7 +226,7 @@ async def connect(
     except OSError as error:
         kind = NoAnswer if error.errno == errno.EHOSTUNREACH else ConnectionFailed
         raise kind(f"cannot connect: {error.strerror or error}") from error
-    except (CommandRefused, asyncio.CancelledError):
+    except CommandRefused, asyncio.CancelledError:
         connection.close()
         raise
     return connection
@@ -321,7 +321,7 @@ class ConnectionPool:
             await self._open(address, passwords)
         except NoAnswer:
             return
-        except (ConnectionFailed, CommandRefused):
+        except ConnectionFailed, CommandRefused:
             pass  # A refusal is an answer too, and `get` reports it.
         self._overdue.pop(address.uid, None)
         self._on_notice(address.uid)

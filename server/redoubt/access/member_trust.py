@@ -76,7 +76,7 @@ class MemberTrust(FileJob):
             self.cluster_id = str(stored["cluster"])
             self.keys = keys
             self.exempt_ips = exempt_ips
-        except (ValueError, LookupError, TypeError):
+        except ValueError, LookupError, TypeError:
             log.warning("Ignoring the damaged file %s", self.path)
 
     def save_effect(self) -> SaveFile:

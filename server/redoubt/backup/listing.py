@@ -67,7 +67,7 @@ def _archive_fields(timeline: Timeline | None) -> dict[str, Any]:
 def _table(backups: list[dict[str, Any]]) -> list[str]:
     rows = [HEADINGS, *map(_row, backups)]
     widths = [max(len(row[column]) for row in rows) for column in range(len(HEADINGS))]
-    return ["  ".join(map(str.ljust, row, widths)).rstrip() for row in rows]
+    return ["  ".join(map(str.ljust, row, widths, strict=False)).rstrip() for row in rows]
 
 
 def _row(one: dict[str, Any]) -> tuple[str, ...]:

@@ -95,7 +95,7 @@ class Session:
             try:
                 self.prepare(words)
                 is_ok = self.run_once(words) and is_ok
-            except (LinkError, KeyboardInterrupt):
+            except LinkError, KeyboardInterrupt:
                 self.state.abandon(words)
                 raise
             if self.options.interval_s:

@@ -18,7 +18,7 @@ Reference: https://redis.io/docs/latest/commands/command/ and the pages on comma
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from redoubt.command_table import gates as gate
 from redoubt.command_table import keyspecs, renaming, replica_guard, usage
@@ -203,7 +203,6 @@ WRONG_ARITY: Final = b"ERR wrong number of arguments for '%s' command"
 Handler = Callable[[Any, list[bytes]], Reply]
 KeyFinder = Callable[[list[bytes]], "list[bytes] | None"]
 FlagFinder = Callable[[Any, "Row", list[bytes]], int]
-_Function = TypeVar("_Function", bound=Handler)
 
 
 class TotalDuration:
@@ -307,7 +306,7 @@ def table_changed() -> None:
     _RUNNABLE.clear()
 
 
-def command(
+def command[Function: Handler](
     name: str,
     line: str = "",
     *,
@@ -324,7 +323,7 @@ def command(
     find_keys: KeyFinder | None = None,
     tips: tuple[str, ...] = (),
     find_flags: FlagFinder | None = None,
-) -> Callable[[_Function], _Function]:
+) -> Callable[[Function], Function]:
     """Register a handler under `name`. The name of a subcommand has two words.
 
     - line: the usage line without the name.
@@ -336,7 +335,7 @@ def command(
     - find_flags: needed only if the flags depend on the call, as for scripts.
     """
 
-    def register(function: _Function) -> _Function:
+    def register(function: Function) -> Function:
         row = Row(name, flags, function, Documentation(line, group, since, complexity, summary))
         words = 1 + name.count(" ")
         arguments = row.documentation.arguments

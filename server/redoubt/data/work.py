@@ -7,13 +7,11 @@ at every yield. Search queries, index backfills and vector searches are written 
 from __future__ import annotations
 
 from collections.abc import Generator
-from typing import TypeAlias, TypeVar
 
-T = TypeVar("T")
-Work: TypeAlias = Generator[None, None, T]
+type Work[T] = Generator[None, None, T]
 
 
-def finish(work: Work[T]) -> T:
+def finish[T](work: Work[T]) -> T:
     """Run all remaining steps without a pause, and return the result."""
     try:
         while True:

@@ -31,7 +31,7 @@ def run_guarded(ctx: Session, row: Row, argv: list[bytes]) -> Reply:
         memory.guard_state = GUARDED
         try:
             return row.run(ctx, argv)
-        except (MemoryError, SystemError):  # Some NumPy functions fail to allocate without setting an error.
+        except MemoryError, SystemError:  # Some NumPy functions fail to allocate without setting an error.
             if memory.guard_state != REFUSED:
                 raise
         finally:

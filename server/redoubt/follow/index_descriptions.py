@@ -55,7 +55,7 @@ def definition_of(info: list[Any], phonetic: Collection[bytes] = (), compresses:
         for attribute in entries[b"attributes"]:
             _add_field(described, attribute, phonetic, compresses)
         return described
-    except (KeyError, IndexError, TypeError, AttributeError):
+    except KeyError, IndexError, TypeError, AttributeError:
         raise ValueError("FT.INFO does not describe it completely") from None
 
 

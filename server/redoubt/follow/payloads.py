@@ -49,7 +49,7 @@ def for_copy(payload: bytes, serialize: Callable[[Value], bytes], reads_all_vers
         is_refused = not reads_all_versions and version_of(payload) > constants.VERSION_WRITTEN
         if is_refused or _has_disputed_entry(payload, is_deep=False):
             return serialize(restore(payload))
-    except (BadPayload, UntrustedPayload):
+    except BadPayload, UntrustedPayload:
         pass  # The target may know the type.
     return payload
 
@@ -60,7 +60,7 @@ def for_replay(payload: bytes, serialize: Callable[[Value], bytes]) -> bytes:
         # A client wrote this payload, and the source may not have validated it.
         if _has_disputed_entry(payload, is_deep=True):
             return serialize(restore(payload))
-    except (BadPayload, UntrustedPayload):
+    except BadPayload, UntrustedPayload:
         pass  # The target decides.
     return payload
 

@@ -33,7 +33,7 @@ def _members(address: str) -> list[str]:
     host, _, port = address.rpartition(":")
     try:
         found = [] if _is_ip(address) else socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
-    except (OSError, UnicodeError):
+    except OSError, UnicodeError:
         return [address]  # The connection attempt reports the error.
     ips = list(dict.fromkeys(str(one[4][0]) for one in found if one[0] == found[0][0]))
     return [f"{ip}:{port}" for ip in ips] if len(ips) > 1 else [address]

@@ -58,7 +58,7 @@ def difference(source: Dumped | None, target: Dumped | None, now_ms: int) -> str
         return _ttl_difference(source, target)
     try:
         wanted, found = _aspects(source, now_ms), _aspects(target, now_ms)
-    except (BadPayload, UntrustedPayload):
+    except BadPayload, UntrustedPayload:
         return MISSING if target is None else "has a value that redoubt-follow cannot decode"
     if not wanted or not found:
         return MISSING if wanted else EXTRA if found else ""
@@ -114,7 +114,7 @@ def with_json_as_text(payload: bytes) -> bytes:
         return payload
     try:
         return dump(restore(payload))
-    except (BadPayload, UntrustedPayload):
+    except BadPayload, UntrustedPayload:
         return payload  # the target or the comparison reports the key
 
 

@@ -6,7 +6,7 @@ an aggregate, a float is a double and a tuple is an array.
 
 from __future__ import annotations
 
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 CRLF: Final = b"\r\n"
 # An error may quote client input, and clients limit the length of a line. Redis does not truncate errors.
@@ -272,7 +272,7 @@ class NoReply:
 
 
 # Lists are invariant, so only list[Any] lets a handler return a list[bytes] without a copy.
-Reply: TypeAlias = (
+type Reply = (
     bytes
     | int
     | SimpleString

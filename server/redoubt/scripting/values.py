@@ -72,5 +72,5 @@ def number_of(text: bytes) -> float | None:
         if b"x" in stripped or b"X" in stripped:
             return float(int(stripped, 16))
         return float(stripped)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None

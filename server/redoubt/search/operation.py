@@ -9,7 +9,7 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, TypeAlias
+from typing import TYPE_CHECKING, Any
 
 from redoubt.resp.replies import CommandError, ErrorReply
 
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from redoubt.state.server import Session
 
 # Nested lists of bytes, int, float and None, which can travel between nodes.
-Partial: TypeAlias = list[Any]
+type Partial = list[Any]
 
 
 @dataclass(slots=True)

@@ -90,7 +90,7 @@ class Call(LinkOwner):
                 if isinstance(reply, NeedMore):
                     return
                 self._take(reply)
-        except (ProtocolError, BadMessage):
+        except ProtocolError, BadMessage:
             self._fail(Reason.REFUSED, "sent an invalid reply")
 
     def _take(self, reply: Reply) -> None:

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import json
 from dataclasses import asdict, dataclass, fields
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from redoubt.cluster.slots import format_ranges, mask_of_ranges, parse_ranges, ranges_of
 
@@ -190,19 +190,22 @@ class Membership:
     term: Term
 
 
-Message = TypeVar("Message", Term, Origin, Record, Report, Hello, Answer, Progress, Membership)
 _NESTED: Final[dict[str, type]] = {
     one.__name__: one for one in (Term, Origin, Record, Copy, Departure, Obstacle)
 }
 _PLAIN: Final[dict[str, type]] = {"str": str, "int": int, "bool": bool}
 
 
-def encode(message: Message) -> bytes:
+def encode[Message: (Term, Origin, Record, Report, Hello, Answer, Progress, Membership)](
+    message: Message,
+) -> bytes:
     """Encode a message. Slots are written as ranges."""
     return json.dumps(asdict(message, dict_factory=_with_ranges), separators=(",", ":")).encode()
 
 
-def decode(kind: type[Message], data: bytes) -> Message:
+def decode[Message: (Term, Origin, Record, Report, Hello, Answer, Progress, Membership)](
+    kind: type[Message], data: bytes
+) -> Message:
     """Decode a message. Raise BadMessage if a field is missing or has the wrong type."""
     try:
         found: Message = _build(kind, json.loads(data))

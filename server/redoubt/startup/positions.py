@@ -172,7 +172,7 @@ class HeadRead(PositionRead):
         sink = FieldSink()
         try:
             RdbReader("", sink).take(self.data)
-        except (CorruptFile, EndOfFields):
+        except CorruptFile, EndOfFields:
             pass  # Only a load can tell whether the rest of the file is valid.
         self.position.created_s = max(0, _number(sink.fields, b"ctime"))
         self.position.take_fields(sink.fields)

@@ -7,18 +7,16 @@ Adding or removing a client takes constant time, however many clients are blocke
 from __future__ import annotations
 
 from heapq import heappop, heappush
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from redoubt.state.wait_reasons import REASONS, Reason
 from redoubt.statistics.wait_times import WaitTime
-
-S = TypeVar("S")  # `Session`, which this module cannot import
 
 # The heap of deadlines is rebuilt when its canceled entries exceed its live entries by this many.
 CANCELED_DEADLINES_MAX: Final = 64
 
 
-class HoldTable(Generic[S]):
+class HoldTable[S]:
     """The waiting sessions by reason (see `redoubt.clients.holds`)."""
 
     def __init__(self) -> None:

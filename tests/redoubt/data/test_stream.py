@@ -86,7 +86,7 @@ def test_a_stream_agrees_with_a_dict(
         assert stream.last_valid_id() == max(model, default=0)
         nodes = sum(size_of_bytes(pack) + NODE_BYTES for pack in stream.packs)
         assert stream.size_bytes() == STRUCTURE_BYTES + STREAM_BYTES + nodes
-        assert all(map(is_valid_node, stream.packs, stream.node_ids))
+        assert all(map(is_valid_node, stream.packs, stream.node_ids, strict=False))
     low, high = (IDS[bound] for bound in bounds)
     within = [pair for pair in sorted(model.items()) if low <= pair[0] <= high]
     assert [(entry.entry_id, entry.items) for entry in stream.range(low, high, 2)] == within[:2]

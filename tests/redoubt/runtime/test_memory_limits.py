@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import platform
 import subprocess
-import sys
 from pathlib import Path
 
 import pytest
@@ -32,7 +31,7 @@ def test_an_empty_compiled_server_needs_little_anonymous_memory() -> None:
         if "build=compiled" not in server.log():
             pytest.skip("the memory of the interpreted server depends on the bytecode cache")
         # The tight bound is for the Python of the server image.
-        assert anonymous_bytes(server.process.pid) < (25 if sys.version_info < (3, 12) else 32) << 20
+        assert anonymous_bytes(server.process.pid) < 32 << 20
 
 
 @pytest.mark.process

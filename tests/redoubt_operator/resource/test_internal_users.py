@@ -105,7 +105,7 @@ async def commands_of_the_operator() -> list[list[str]]:
         do.LeaveSite(target, ""),
         do.SetConfig(target, (("maxmemory", "0"),), ""),
     ]
-    assert {type(one) for one in actions} == set(get_args(do.ServerAction))
+    assert {type(one) for one in actions} == set(get_args(do.ServerAction.__value__))
     sent += [[str(word) for word in command_of(one)] for one in actions]
     return sent + [words.split(" ") for words in (*OF_STEPS, *OF_CONSOLE)]
 

@@ -9,7 +9,6 @@ import time
 from collections.abc import Awaitable
 from dataclasses import dataclass, field
 from http import HTTPStatus
-from typing import TypeVar
 
 from rich.console import Console
 
@@ -35,8 +34,6 @@ from redoubt_operator.resource.durability_mistakes import durability_warnings
 from redoubt_operator.resource.raw_fields import changed_paths, field_name, leaves
 from redoubt_operator.resource.spec import ClusterSpec, read_spec
 from redoubt_operator.resource.spec_in_effect import spec_in_effect
-
-T = TypeVar("T")
 
 
 @dataclass(slots=True)
@@ -168,7 +165,7 @@ async def _add_prediction(findings: Findings, kube: Kube, live: Json, after: Jso
         findings.effects, findings.errors = (effect,), [cause]
 
 
-async def _try_request(findings: Findings, subject: str, dry_run: Awaitable[T]) -> T | None:
+async def _try_request[T](findings: Findings, subject: str, dry_run: Awaitable[T]) -> T | None:
     try:
         return await dry_run
     except ApiError as error:

@@ -79,7 +79,7 @@ async def read_profile(profile: Profile, command: list[str], password: str, time
                 profile.error = _failure(await process.stderr.read(ERROR_BYTES_MAX))
     except TimeoutError:
         profile.error = f"Pod {profile.pod} did not finish within {timeout_s:g} seconds. See --timeout."
-    except (ValueError, TypeError, AttributeError, RecursionError):
+    except ValueError, TypeError, AttributeError, RecursionError:
         profile.is_complete, profile.error = False, f"Pod {profile.pod} sent an invalid profile."
     finally:
         if process.returncode is None:

@@ -10,7 +10,7 @@ import time
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import Final, TypeVar
+from typing import Final
 
 from redoubt_operator.kube.client import Kube
 from redoubt_operator.kube.errors import ApiError
@@ -19,8 +19,6 @@ from redoubt_operator.kubectl.selftest.limits import POLL_INTERVAL_S, STEP_TIMEO
 from redoubt_operator.kubectl.selftest.temporary_spec import TEMPLATES
 from redoubt_operator.model import names
 from redoubt_operator.resource.spec import ClusterSpec, read_spec
-
-T = TypeVar("T")
 
 LABEL_RUN: Final = f"{names.GROUP}/selftest"
 
@@ -158,7 +156,7 @@ class TemporaryCluster:
 
         return await self.poll(goal, reached)
 
-    async def poll(self, goal: str, attempt: Callable[[], Awaitable[T | None]]) -> T:
+    async def poll[T](self, goal: str, attempt: Callable[[], Awaitable[T | None]]) -> T:
         """Return the first result other than None. Raises StepFailed after the timeout."""
         until_s = time.monotonic() + self.timeout_s
         while True:

@@ -169,7 +169,7 @@ def _holder_of(service: Manifest) -> Holder:
     try:
         record = json.loads(service["metadata"]["annotations"][names.ANNOTATION_HOLDER])
         return Holder(**{name: type(blank)(record[name]) for name, blank in asdict(Holder()).items()})
-    except (KeyError, TypeError, ValueError):
+    except KeyError, TypeError, ValueError:
         return Holder()
 
 

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import TypeVar
 
 from redoubt.backup.archive.cut_points import ALL_SLOTS
 from redoubt.backup.archive.probe import TIMEOUT_S, owned_slots
@@ -17,8 +16,6 @@ from redoubt.backup.archive.settings import Settings
 from redoubt.toolkit.nodes import UNREACHABLE_FLAGS, ClusterError, Node
 from redoubt.toolkit.transfer.connections import info_fields, node_at, transfer_error
 from redoubt.toolkit.transfer.errors import Reason, TransferError
-
-Shard = TypeVar("Shard")
 
 
 @dataclass(frozen=True, slots=True)
@@ -139,7 +136,7 @@ class Discovery:
         return sorted(masters, key=lambda master: (not master.slots, master.slots & -master.slots))
 
 
-def match(shards: Mapping[Shard, Master], masters: list[Master]) -> dict[Shard, Master]:
+def match[Shard](shards: Mapping[Shard, Master], masters: list[Master]) -> dict[Shard, Master]:
     """Map each shard to its current master, given its last master. Omit shards without a master."""
     found: dict[Shard, Master] = {}
     free = list(masters)

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass
 from io import BytesIO
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import pyrage
 import zstandard
@@ -24,9 +24,6 @@ from redoubt.toolkit.transfer.errors import Reason, TransferError
 LOG_BYTES_MAX: Final = 8 * 1024 * 1024
 # A day of archiving has tens of thousands of small objects, so a restore is bound by request latency.
 READS_AT_ONCE: Final = 8
-
-Item = TypeVar("Item")
-Result = TypeVar("Result")
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,7 +74,7 @@ def unpacked(data: bytes, identity: Any, where: str) -> bytes:
     return content
 
 
-def prefetched(read: Callable[[Item], Result], items: Iterable[Item]) -> Iterator[Result]:
+def prefetched[Item, Result](read: Callable[[Item], Result], items: Iterable[Item]) -> Iterator[Result]:
     """Yield `read(item)` in order, with a bounded number of reads running ahead."""
     pool = ThreadPoolExecutor(READS_AT_ONCE)
     running: deque[Future[Result]] = deque()

@@ -11,7 +11,7 @@ import threading
 import time
 from collections.abc import Callable
 from datetime import UTC, datetime
-from typing import Final, TypeVar
+from typing import Final
 from uuid import uuid4
 
 from redoubt.backup.archive.checkpoints import Checkpoint, ShardState, checkpoint_name, encoded
@@ -41,8 +41,6 @@ STALE_MS: Final = 10_000
 """A timeline that is this far behind its schedule reports why."""
 UNDECIDED_MS_MAX: Final = 300_000
 """How long to keep the marks of an unrecoverable time, which a late-joining shard may complete."""
-
-Result = TypeVar("Result")
 
 
 class TimelineWriter:
@@ -304,7 +302,7 @@ class TimelineWriter:
     def _put(self, file: str, data: bytes) -> None:
         self._retried(lambda: self._store.put(f"{self.name}/{file}", data))
 
-    def _retried(self, request: Callable[[], Result]) -> Result:
+    def _retried[Result](self, request: Callable[[], Result]) -> Result:
         """Make a store request, retrying failures that can pass until the writer stops."""
         failing_since_s = 0.0
         while True:

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Generator
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 from redoubt.backup.scratch_server import VALUE_BYTES_MAX
 from redoubt.data.encodings import listpack
@@ -38,8 +38,7 @@ _PACKED_TYPES: Final = {
 }
 _MODULE_FIELD_BYTES: Final = {rdb.MODULE_OP_FLOAT: 4, rdb.MODULE_OP_DOUBLE: NUMBER_BYTES}
 
-_T = TypeVar("_T")
-Reading = Generator[None, None, _T]
+type Reading[T] = Generator[None, None, T]
 """Yields whenever it needs more input."""
 
 
@@ -201,7 +200,7 @@ class LargeValueCheck:
         for first in range(0, size, SKIPPED_BYTES):
             yield from self._read(partial(self._source.take, min(SKIPPED_BYTES, size - first)))
 
-    def _read(self, step: Callable[[], _T]) -> Reading[_T]:
+    def _read[T](self, step: Callable[[], T]) -> Reading[T]:
         """Repeat a step of the source until it has enough input."""
         while True:
             try:

@@ -88,7 +88,7 @@ def read_marker(target: TransferTarget) -> Marker | None:
     try:
         id_, name, time_ms, attempt, libraries = json.loads(head)
         return Marker(id_, name, time_ms, attempt, tuple(libraries), key_filter)
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         return Marker(text_of(value))
 
 

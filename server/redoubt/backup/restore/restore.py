@@ -187,7 +187,7 @@ class _Restore:
             self._verifier.wait_for_replicas()
             self._verifier.check_memory()
             self._verifier.check_masters()
-        except (TransferError, ClusterError):
+        except TransferError, ClusterError:
             self._keep_marker(replaces=True)
             raise
 

@@ -15,7 +15,7 @@ import time
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 import obstore
 from obstore.exceptions import AlreadyExistsError
@@ -26,8 +26,6 @@ from redoubt.backup.stores.objects import StoredObject
 
 FIRST_PAUSE_S: Final = 0.1
 PAUSE_S_MAX: Final = 5.0
-
-Result = TypeVar("Result")
 
 
 class BucketClient:
@@ -105,7 +103,7 @@ class BucketClient:
                 return None
             raise
 
-    def _retry(self, request: Callable[[], Result]) -> Result:
+    def _retry[Result](self, request: Callable[[], Result]) -> Result:
         """Repeat a request with exponential back-off until success or the timeout."""
         deadline_s, pause_s = time.monotonic() + self._timeout_s, FIRST_PAUSE_S
         while True:

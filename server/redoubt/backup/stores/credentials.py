@@ -106,5 +106,5 @@ def _problem(name: str, value: str) -> str:
 def _is_json_object(text: str) -> bool:
     try:
         return isinstance(json.loads(text.encode()), dict)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return False

@@ -53,7 +53,7 @@ class Directory:
         """Read a file. Return None for a missing file."""
         try:
             return (self._root / name).read_bytes()
-        except (FileNotFoundError, NotADirectoryError, IsADirectoryError):
+        except FileNotFoundError, NotADirectoryError, IsADirectoryError:
             self._root.stat()  # a store that has vanished is an error, not an empty store
             return None
 
@@ -61,7 +61,7 @@ class Directory:
         """Return the files and the subdirectories directly in a directory."""
         try:
             entries = list(os.scandir(self._root / directory))
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             self._root.stat()
             return [], []
         files, directories = [], []

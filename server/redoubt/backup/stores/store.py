@@ -13,7 +13,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final
 
 from redoubt.backup.stores.bucket_client import BucketClient
 from redoubt.backup.stores.buckets import FORMS, StoreOptions, is_bucket
@@ -30,7 +30,6 @@ DENIED_WAIT_S: Final = 600.0
 AZURE_ACCOUNT: Final = "AZURE_STORAGE_ACCOUNT_NAME"
 
 Backend = BucketClient | Directory
-Result = TypeVar("Result")
 
 
 class Store:
@@ -85,7 +84,7 @@ class Store:
     def _children(self, directory: str) -> tuple[list[StoredObject], list[str]]:
         return self._request(directory, lambda backend: backend.children(directory))
 
-    def _request(self, name: str, request: Callable[[Backend], Result]) -> Result:
+    def _request[Result](self, name: str, request: Callable[[Backend], Result]) -> Result:
         """Make a request. Repeat a denied request once if the credentials have changed."""
         where, backend = f"{self.url}/{name}".rstrip("/"), self._backend
         try:

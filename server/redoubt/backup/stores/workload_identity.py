@@ -86,7 +86,7 @@ class TokenSource:
             yield json.loads(body)
         except (OSError, HTTPException) as error:
             raise TokenError(f"error sending request - {getattr(error, 'reason', error)}") from None
-        except (KeyError, TypeError, ValueError, OverflowError):
+        except KeyError, TypeError, ValueError, OverflowError:
             raise TokenError("invalid data - the token file or the reply is malformed") from None
 
 

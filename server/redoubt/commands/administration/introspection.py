@@ -8,7 +8,7 @@ Reference: https://redis.io/docs/latest/commands/command/ and the pages of its s
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
 from redoubt.command_table.built_in_modules import module_of
 from redoubt.command_table.call_keys import key_references
@@ -56,7 +56,6 @@ NAMES_MAX: Final = 10_000
 CATEGORY: Final = (CONNECTION,)
 INFO: Final = "info"
 DOCS: Final = "docs"
-_Key = TypeVar("_Key")
 
 
 def find_row(name: bytes) -> Row | None:
@@ -341,7 +340,7 @@ def command_getkeysandflags(ctx: Session, argv: list[bytes]) -> Reply:
     ]
 
 
-def _require_keys(row: Row, keys: list[_Key] | None) -> list[_Key]:
+def _require_keys[Key](row: Row, keys: list[Key] | None) -> list[Key]:
     """Return `keys`. Raise CommandError if there are none and the command requires keys."""
     if not keys and not row.flags & NO_MANDATORY_KEYS:
         raise CommandError(b"ERR Invalid arguments specified for command")

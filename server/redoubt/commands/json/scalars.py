@@ -109,7 +109,7 @@ def _power(base: Any, exponent: Any) -> Any:
         return base**exponent
     try:
         return math.pow(base, exponent)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return math.nan
 
 

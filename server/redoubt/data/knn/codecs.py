@@ -9,7 +9,7 @@ from __future__ import annotations
 import math
 import weakref
 from functools import cached_property, lru_cache
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import faiss as typed_faiss
 import numpy as np
@@ -18,9 +18,9 @@ from numpy.typing import NDArray
 from redoubt.data.knn.decoding import Vector
 from redoubt.data.knn.options import ElementType, Metric, VectorOptions
 
-Codes: TypeAlias = NDArray[np.uint8]  # one code in each row
-Distances: TypeAlias = NDArray[np.float32]
-Operand: TypeAlias = NDArray[Any]  # one or more vectors, in the form that faiss accepts
+type Codes = NDArray[np.uint8]  # one code in each row
+type Distances = NDArray[np.float32]
+type Operand = NDArray[Any]  # one or more vectors, in the form that faiss accepts
 
 faiss: Any = typed_faiss  # the library's type stubs omit its pointer interface
 pointer: Final = faiss.swig_ptr

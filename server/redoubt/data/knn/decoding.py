@@ -6,14 +6,14 @@ All arithmetic uses float32, which holds every element type except FLOAT64 exact
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import numpy as np
 from numpy.typing import NDArray
 
 from redoubt.data.knn.options import ElementType, VectorOptions
 
-Vector: TypeAlias = NDArray[np.float32]
+type Vector = NDArray[np.float32]
 
 # The numpy type of a blob's elements, and the range of their values.
 _FORMATS: Final = {

@@ -153,7 +153,7 @@ class Graph:
         """Append and link rows, without holding the GIL."""
         try:
             self.index.add_c(len(vectors), pointer(vectors))
-        except (MemoryError, RuntimeError):
+        except MemoryError, RuntimeError:
             self.is_damaged = True
             raise
 

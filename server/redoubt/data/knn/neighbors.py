@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import math
 from bisect import bisect_right
-from typing import Final, TypeAlias
+from typing import Final
 
 import numpy as np
 from numpy.typing import NDArray
@@ -21,7 +21,7 @@ from redoubt.data.knn.hnsw_graph import MASKED, Graph
 from redoubt.data.knn.table import VectorTable
 from redoubt.data.work import Work
 
-Neighbors: TypeAlias = tuple[list[int], list[float]]  # IDs and distances, nearest first
+type Neighbors = tuple[list[int], list[float]]  # IDs and distances, nearest first
 
 # One brute-force step compares about this many bytes of codes, and each row counts a little extra.
 STEP_BYTES: Final = 768 << 10

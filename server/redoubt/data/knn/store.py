@@ -150,7 +150,7 @@ class VectorStore(Buildable):
         try:
             for _ in range(steps):
                 next(self.compaction)
-        except (StopIteration, MemoryError):  # every step leaves a valid graph
+        except StopIteration, MemoryError:  # every step leaves a valid graph
             self.compaction = None
         return True
 

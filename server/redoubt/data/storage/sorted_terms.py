@@ -8,15 +8,14 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterator
-from typing import Final, Generic, TypeVar
+from typing import Final
 
-V = TypeVar("V")
 BLOCK_TERMS_MAX: Final = 256
 # The header and the average padding of a bytes object, and two list entries.
 _TERM_BYTES: Final = 60
 
 
-class SortedTerms(Generic[V]):
+class SortedTerms[V]:
     """The map. `size_bytes` does not include the values."""
 
     def __init__(self) -> None:

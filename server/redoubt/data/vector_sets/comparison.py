@@ -29,7 +29,7 @@ class Approximately:  # noqa: PLW1641
         return (
             isinstance(other, Approximately)
             and (self.shape, len(self.elements)) == (other.shape, len(other.elements))
-            and all(map(self._is_close, self.elements, other.elements))
+            and all(map(self._is_close, self.elements, other.elements, strict=False))
         )
 
     def _is_close(self, left: Element, right: Element) -> bool:

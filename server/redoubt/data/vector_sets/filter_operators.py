@@ -8,12 +8,12 @@ from __future__ import annotations
 import math
 import operator
 from collections.abc import Callable
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import numpy as np
 
-Operand: TypeAlias = float | str | list[Any] | None
-Operator: TypeAlias = Callable[[Operand, Operand], Operand]
+type Operand = float | str | list[Any] | None
+type Operator = Callable[[Operand, Operand], Operand]
 
 # Redis converts a longer string to 0.
 NUMBER_LENGTH_MAX: Final = 255
@@ -57,7 +57,7 @@ def _total(function: Callable[[float, float], float], ieee_function: np.ufunc) -
     def compute(left: float, right: float) -> float:
         try:
             return function(left, right)
-        except (ArithmeticError, ValueError):
+        except ArithmeticError, ValueError:
             with np.errstate(all="ignore"):
                 return float(ieee_function(left, right))
 

@@ -17,7 +17,7 @@ from redoubt.data.storage.sizes import size_of_bytes
 from redoubt.data.types.digest import Digest
 from redoubt.data.types.value import SnapshotView, Structure
 from redoubt.data.vector_sets.shape import Element, Shape
-from redoubt.data.work import T, Work
+from redoubt.data.work import Work
 
 # One piece of lazy freeing takes about as long as a bucket of keys.
 ELEMENTS_PER_PIECE: Final = 8
@@ -55,7 +55,7 @@ class VectorSet(Structure):
     def measure(self) -> None:
         self.measured_bytes = self.members.size_bytes()
 
-    def kept_during(self, search: Work[T]) -> Work[T]:
+    def kept_during[T](self, search: Work[T]) -> Work[T]:
         """Run a search, and keep the set readable even if its key is deleted during a pause."""
         self.search_count += 1
         try:

@@ -45,6 +45,6 @@ def restore_functions(payload: bytes) -> list[bytes]:
             if opcode != OP_FUNCTION:
                 raise CommandError(b"ERR given type is not a function")
             codes.append(source.text())
-    except (Underrun, CorruptFile):
+    except Underrun, CorruptFile:
         raise CommandError(b"ERR failed loading the given functions payload") from None
     return codes

@@ -205,7 +205,7 @@ def read_in_steps(source: RdbSource, payload: bytes, between_steps: Callable[[],
             source.rewind()
         except UnsupportedValue as error:
             raise BadPayload(error.found) from None
-        except (CorruptFile, IndexError):
+        except CorruptFile, IndexError:
             raise BadPayload from None
     raise BadPayload
 
@@ -216,7 +216,7 @@ def read_value(source: RdbSource) -> Value:
         value = _reader_of(source).read(source)
     except UnsupportedValue as error:
         raise BadPayload(error.found) from None
-    except (Underrun, CorruptFile, IndexError):
+    except Underrun, CorruptFile, IndexError:
         raise BadPayload from None
     if source.unread_bytes() < FOOTER_BYTES:
         raise BadPayload

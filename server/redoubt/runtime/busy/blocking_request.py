@@ -61,7 +61,7 @@ def send_blocking_request(
                 # Read before polling: poll does not report bytes that OpenSSL has already buffered.
                 try:
                     data = link.recv(READ_BYTES)
-                except (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError):
+                except BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError:
                     wait_for(link, select.POLLIN, timeout_ms, send_heartbeat)
                     continue
                 if not data:
@@ -94,7 +94,7 @@ def send_all(link: socket.socket, data: bytes, timeout_ms: int, send_heartbeat: 
     while unsent:
         try:
             unsent = unsent[link.send(unsent) :]
-        except (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError):
+        except BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError:
             wait_for(link, select.POLLOUT, timeout_ms, send_heartbeat)
 
 

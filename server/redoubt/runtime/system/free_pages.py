@@ -123,5 +123,5 @@ def _heap_start() -> int:
     try:
         with open("/proc/self/stat", "rb") as file:
             return int(file.read().rpartition(b")")[2].split()[HEAP_START_FIELD])
-    except (OSError, IndexError):
+    except OSError, IndexError:
         return 0

@@ -51,7 +51,7 @@ def show(title: str) -> None:
         with open(STAT, encoding="utf-8", errors="replace") as file:
             fields = file.read().rpartition(")")[2].split()
         start, end = int(fields[ARGUMENTS_START]), int(fields[ARGUMENTS_START + 1])
-    except (OSError, ValueError, IndexError):
+    except OSError, ValueError, IndexError:
         return
     room = end - start
     if start and room > 1:

@@ -127,7 +127,7 @@ def site_context(config: Config) -> ssl.SSLContext:
     try:
         if config.site_ca_cert:
             context.load_verify_locations(cadata=config.site_ca_cert)
-    except (OSError, TypeError, ValueError):  # TypeError: the text is not ASCII.
+    except OSError, TypeError, ValueError:  # TypeError: the text is not ASCII.
         raise TlsError("site-ca-cert contains no PEM certificate") from None
     try:
         if config.site_ca_cert_file:

@@ -131,7 +131,7 @@ def read_certificates(directive: str, path: str) -> list[Certificate]:
     for match in _CERTIFICATES.finditer(read_pem(directive, path, CERTIFICATE)):
         try:
             found.append(decoded(binascii.a2b_base64(match[2])))
-        except (ValueError, IndexError):
+        except ValueError, IndexError:
             raise UnusableFile(f"{directive} '{path}': certificate {len(found) + 1} is corrupt") from None
     return found
 
@@ -143,7 +143,7 @@ def fingerprint(path: str) -> str:
     try:
         found = _CERTIFICATES.search(read_pem("tls-cert-file", path, CERTIFICATE))
         return "" if found is None else hashlib.sha256(binascii.a2b_base64(found[2])).hexdigest()
-    except (UnusableFile, ValueError):
+    except UnusableFile, ValueError:
         return ""
 
 

@@ -92,7 +92,7 @@ class TlsSession:
         try:
             self.tls.write(plaintext)
             return self._outgoing.read()
-        except (ssl.SSLError, MemoryError):
+        except ssl.SSLError, MemoryError:
             self._empty_buffers()
             raise
 

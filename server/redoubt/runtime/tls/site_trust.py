@@ -38,6 +38,5 @@ def is_from_other_site(tls: Any) -> bool:
     if tls.context not in _AUTHORITIES:
         return False
     own, foreign = _AUTHORITIES[tls.context]
-    # Python 3.13 makes this method public.
-    chain = {ssl.PEM_cert_to_DER_cert(one.public_bytes()) for one in tls._sslobj.get_verified_chain() or ()}
+    chain = set(tls.get_verified_chain())
     return not chain or (chain.isdisjoint(own) and not chain.isdisjoint(foreign))

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from functools import cache, partial
 from importlib import import_module
 from itertools import islice
-from typing import Final, TypeAlias
+from typing import Final
 
 from redoubt.command_table.declare import (
     ACCESS,
@@ -39,7 +39,7 @@ from redoubt.search.commands.vector_set_access import (
 )
 from redoubt.state.server import Session
 
-Handler: TypeAlias = Callable[[Session, list[bytes]], Reply]
+type Handler = Callable[[Session, list[bytes]], Reply]
 
 vector_command: Final = partial(
     command,

@@ -9,14 +9,13 @@ from collections.abc import Callable
 from itertools import repeat
 from operator import getitem
 from sys import getsizeof
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 import numpy as np
 from numpy.typing import NDArray
 
 from redoubt.data.work import Work
 
-V = TypeVar("V")
 PAGE_ROWS: Final = 512
 _EMPTY_PAGE: Final = (None,) * PAGE_ROWS
 
@@ -26,7 +25,7 @@ def allocated_bytes(value: object) -> int:
     return (getsizeof(value) + 15) & -16
 
 
-class Column(Generic[V]):
+class Column[V]:
     """A list in which every row starts as None. The length includes the highest row that was ever set."""
 
     def __init__(self, size_of: Callable[[V], int] = allocated_bytes) -> None:
@@ -50,7 +49,7 @@ class Column(Generic[V]):
         first, last = int(rows[0]), int(rows[-1])
         if last - first >= 2 * len(rows):
             pages = map(self.by_page.get, (rows // PAGE_ROWS).tolist(), repeat(_EMPTY_PAGE))
-            return list(map(getitem, pages, (rows % PAGE_ROWS).tolist()))
+            return list(map(getitem, pages, (rows % PAGE_ROWS).tolist(), strict=False))
         values: list[V | None] = []
         for page in range(first // PAGE_ROWS, last // PAGE_ROWS + 1):
             values += self.by_page.get(page, _EMPTY_PAGE)

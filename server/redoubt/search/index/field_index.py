@@ -9,7 +9,7 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Iterator
 from itertools import islice
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import numpy as np
 from numpy.typing import NDArray
@@ -21,7 +21,6 @@ from redoubt.search.index.columns import Column
 from redoubt.search.languages import lowered, shown
 from redoubt.search.schema import Field
 
-T = TypeVar("T")
 # Indexing this many values takes about one step of a `Work`.
 VALUES_PER_STEP: Final = 96
 # A longer value can have too many tags to be stored without a pause.
@@ -137,7 +136,7 @@ class FieldIndex(ABC):
         return values
 
 
-def batches(items: Iterable[T], size: int = VALUES_PER_STEP) -> Iterator[list[T]]:
+def batches[T](items: Iterable[T], size: int = VALUES_PER_STEP) -> Iterator[list[T]]:
     """Yield lists of `size` items. The last list can be shorter."""
     iterator = iter(items)
     while batch := list(islice(iterator, size)):

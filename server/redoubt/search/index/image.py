@@ -63,7 +63,7 @@ def is_worth_storing(index: Index, trace: Trace | None) -> bool:
     )
 
 
-def records_of(index: Index, trace: Trace | None) -> Generator[list[Any] | None, None, None]:
+def records_of(index: Index, trace: Trace | None) -> Generator[list[Any] | None]:
     """Yield the records of an image, with None for a pause. A trace adds what a seal needs."""
     with index.watched() as changed:
         written = BitMap()

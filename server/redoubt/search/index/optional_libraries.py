@@ -20,7 +20,7 @@ def library(name: str) -> Any:
     """Return a module, or raise CommandError."""
     limit_threads()  # shapely imports numpy.
     if (module := imported(name)) is None:
-        # The advice names the package, because the search extra omits DoubleMetaphone on Python 3.14.
+        # The advice names the package, because the search extra omits DoubleMetaphone.
         package = name.partition(".")[0]
         advice = f"Install it with: {sys.executable} -m pip install {package}"
         raise library_error(f"the Python package {package} is missing. {advice}")

@@ -12,14 +12,14 @@ from __future__ import annotations
 from array import array
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterator
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import numpy as np
 from numpy.typing import NDArray
 from pyroaring import BitMap
 
-Postings: TypeAlias = "int | array[int] | BitMap | None"
-Floats: TypeAlias = NDArray[np.float64]
+type Postings = int | array[int] | BitMap | None
+type Floats = NDArray[np.float64]
 ARRAY_IDS_MAX: Final = 128
 # An id takes 4 bytes in an array and at most 2 in a bitmap, plus spare capacity.
 POSTING_BYTES: Final = 4

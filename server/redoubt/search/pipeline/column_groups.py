@@ -10,7 +10,7 @@ from collections import defaultdict
 from collections.abc import Iterable
 from itertools import count
 from math import frexp, inf
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import numpy as np
 from numpy.typing import NDArray
@@ -25,7 +25,7 @@ from redoubt.search.pipeline.exact_sum import ExactSum
 from redoubt.search.pipeline.plan import Grouping
 from redoubt.search.schema import Field, FieldType
 
-Codes: TypeAlias = NDArray[np.intp]  # the number of each row's group
+type Codes = NDArray[np.intp]  # the number of each row's group
 
 ROWS_PER_STEP: Final = 4096
 # Every step reads the totals of all groups, so more groups than this move on to the collector.

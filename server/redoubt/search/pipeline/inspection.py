@@ -7,7 +7,7 @@ shard reports its times and the query plan instead of a tree of iterators.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from redoubt.config.config import Config
 from redoubt.data.work import Work
@@ -24,8 +24,6 @@ from redoubt.search.pipeline.search_request import SearchRequest
 
 if TYPE_CHECKING:
     from redoubt.state.server import Session
-
-T = TypeVar("T")
 
 
 class Explain(Operation):
@@ -91,7 +89,7 @@ class Profile(Operation):
         profile = MapReply([(b"Shards", shards), (b"Coordinator", FlatMap(own))])
         return [reply, profile] if ctx.resp == 2 else MapReply([(b"Results", reply), (b"Profile", profile)])
 
-    def _timed(self, work: Work[T]) -> Work[tuple[T, list[Any]]]:
+    def _timed[T](self, work: Work[T]) -> Work[tuple[T, list[Any]]]:
         """Return the result with its duration, and the part of the duration in which other clients ran."""
         began_us, paused_us = self._clock_us(), 0
         while True:

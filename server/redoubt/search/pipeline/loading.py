@@ -7,7 +7,7 @@ in Redis, such an implicit field has its sort value, which is in lower case for 
 from __future__ import annotations
 
 from collections.abc import Callable, Collection
-from typing import Final, TypeAlias
+from typing import Final
 
 from redoubt.resp.replies import CommandError
 from redoubt.search.documents import MULTI_VALUE_DIALECT, Document
@@ -18,7 +18,7 @@ from redoubt.search.pipeline.values import Fields, Row, Value, number_of, size_o
 from redoubt.search.schema import Definition, Field, FieldType
 
 # Computes a property from a document's ID, without the document.
-Source: TypeAlias = Callable[[int], Value]
+type Source = Callable[[int], Value]
 
 KEY: Final = b"__key"
 SCORE: Final = b"__score"

@@ -11,14 +11,12 @@ import math
 from collections.abc import Sequence
 from itertools import islice
 from operator import itemgetter
-from typing import Any, Final, Generic, TypeAlias, TypeVar
+from typing import Any, Final
 
 from redoubt.data.work import Work
 from redoubt.search.pipeline.values import Value
 
-T = TypeVar("T")
-E = TypeVar("E", bound=Sequence[Any])
-SortKey: TypeAlias = tuple[Any, ...]
+type SortKey = tuple[Any, ...]
 
 ENTRIES_PER_STEP: Final = 256
 _NUMBER, _STRING, _ARRAY, _MISSING = range(4)
@@ -45,7 +43,7 @@ def _inverted(text: bytes) -> bytes:
     return text.translate(_COMPLEMENT).replace(b"\xff", b"\xff\x00") + b"\xff\xff"
 
 
-def smallest(entries: list[E], count: int, key_position: int = 0) -> Work[list[E]]:
+def smallest[E: Sequence[Any]](entries: list[E], count: int, key_position: int = 0) -> Work[list[E]]:
     """Return the first `count` entries in the order of their keys.
 
     One call of `sorted` cannot pause, so a long list is sorted in short runs, which are then merged.
@@ -65,7 +63,7 @@ def smallest(entries: list[E], count: int, key_position: int = 0) -> Work[list[E
     return found
 
 
-class Best(Generic[T]):
+class Best[T]:
     """The first `count` entries of a stream, in memory that is proportional to `count`.
 
     `entries` is unordered and can be too long until `prune` has run. Pruning at twice the count spreads each

@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from itertools import compress, islice, repeat
 from operator import gt, is_, lt
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import numpy as np
 from numpy.typing import NDArray
@@ -28,7 +28,7 @@ from redoubt.search.pipeline.ordering import ENTRIES_PER_STEP, Best, SortKey, so
 from redoubt.search.pipeline.values import Value
 from redoubt.search.schema import Field, FieldType
 
-Ranking: TypeAlias = list[tuple[SortKey, int]]
+type Ranking = list[tuple[SortKey, int]]
 
 # numpy sorts the first number of values in about 0.1 ms, and selects a short page from the second.
 SORTED_PER_STEP: Final = 2048

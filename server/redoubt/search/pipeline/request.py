@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
-from typing import Any, Final, Generic, TypeAlias, TypeVar
+from typing import Any, Final
 
 from pyroaring import BitMap
 
@@ -22,7 +22,7 @@ from redoubt.search.pipeline.arguments import INTEGER_MAX, Arguments
 from redoubt.search.query import Matches, MatchOptions, count_terms, explain, match, parse
 from redoubt.search.query.syntax import Everything, has_scored_text
 
-Parameters: TypeAlias = dict[bytes, bytes]
+type Parameters = dict[bytes, bytes]
 
 DIALECT_MAX: Final = 4
 # Together, these limits keep each cache to a few megabytes.
@@ -138,10 +138,7 @@ def escaped(name: bytes) -> bytes:
     return re.sub(rb"[^\w\x80-\xff]", rb"\\\g<0>", name)
 
 
-R = TypeVar("R", bound=Request)
-
-
-class RequestCache(Generic[R]):
+class RequestCache[R: Request]:
     """The recent requests of one command, by their arguments without the parameters."""
 
     def __init__(self, parse_request: Callable[[list[bytes]], R]) -> None:
@@ -169,6 +166,6 @@ def _likely_parameter_span(argv: list[bytes]) -> tuple[int, int]:
     try:
         start = argv.index(b"PARAMS" if b"PARAMS" in argv else b"params") + 2
         end = start + int(argv[start - 1])
-    except (ValueError, IndexError):
+    except ValueError, IndexError:
         return (0, 0)
     return (start, end) if start < end <= len(argv) else (0, 0)

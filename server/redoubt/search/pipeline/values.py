@@ -8,10 +8,10 @@ from __future__ import annotations
 import math
 import re
 from collections.abc import Hashable
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple
 
-Value: TypeAlias = float | bytes | list[Any] | None
-Fields: TypeAlias = dict[bytes, Value]
+type Value = float | bytes | list[Any] | None
+type Fields = dict[bytes, Value]
 
 # The approximate memory of a Python object and of its place in a container.
 OBJECT_BYTES: Final = 64

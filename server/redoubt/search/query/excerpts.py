@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from array import array
-from typing import Final, TypeAlias
+from typing import Final
 
 from redoubt.data.work import Work
 from redoubt.resp.replies import CommandError
@@ -16,7 +16,7 @@ from redoubt.search.index.field_index import VALUES_PER_STEP, batches
 from redoubt.search.index.tokenizer import normalized, tokens
 from redoubt.search.query.matching import Matches
 
-Tags: TypeAlias = tuple[bytes, bytes]
+type Tags = tuple[bytes, bytes]
 # As in Redis, LEN is converted to bytes with an average word length, and a fragment ends at a longer gap.
 WORD_BYTES: Final = 6
 GAP_WORDS_MAX: Final = 8

@@ -19,10 +19,9 @@ END: Final = "end"
 
 _ESCAPED: Final = rb"[\s!-/:-@\[-`{-~]"
 _WORD: Final = rb"(?:[\w\x80-\xff]+|\\%b)++" % _ESCAPED
-# `(?>x|)` stands for a possessive option, which Python before 3.11.5 lets keep the `e` of `10e`.
 _NUMBER: Final = (
-    rb"[+-]?(?:\d++(?>\.(?:\d++|(?=[eE][+-]?\d))|)|(?<![\w\x80-\xff])\.\d++)"
-    rb"(?>[eE][+-]?\d++|)|[+-](?i:inf(?:inity)?)"
+    rb"[+-]?(?:\d++(?:\.(?:\d++|(?=[eE][+-]?\d)))?+|(?<![\w\x80-\xff])\.\d++)"
+    rb"(?:[eE][+-]?\d++)?+|[+-](?i:inf(?:inity)?)"
 )
 _SINGLE_QUOTED: Final = rb"'(?:[^'\\]+|\\.)*+'"
 _DOUBLE_QUOTED: Final = rb'"(?:[^"\\]+|\\.)*+"'

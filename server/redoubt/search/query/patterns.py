@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from typing import Final, TypeVar
+from typing import Final
 
 from redoubt.data.storage.sorted_terms import SortedTerms
 from redoubt.resp.replies import CommandError
@@ -19,7 +19,6 @@ from redoubt.search.languages import as_bytes, characters
 from redoubt.search.query.lexer import unescaped
 from redoubt.search.query.syntax import Form
 
-V = TypeVar("V")
 # Compiling a wildcard pattern cannot pause.
 WILDCARD_BYTES_MAX: Final = 512
 _ELEMENT: Final = re.compile(r"\\?.", re.DOTALL)
@@ -45,7 +44,7 @@ class Pattern:
             if form is Form.WILDCARD:
                 self._expression = _compiled(text.replace(_FINAL_SIGMA, _SIGMA))[1]
 
-    def scan(self, terms: SortedTerms[V], suffix_bytes: int = 0) -> Iterator[list[V]]:
+    def scan[V](self, terms: SortedTerms[V], suffix_bytes: int = 0) -> Iterator[list[V]]:
         """Yield the values of the matching terms, block by block. Ignore the last bytes of each term."""
         if not self._is_too_short:
             end = -suffix_bytes or None

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 from itertools import islice
-from typing import Final, TypeVar
+from typing import Final
 
 from redoubt.commands.arguments import integer_between, number
 from redoubt.data.work import Work
@@ -35,7 +35,6 @@ from redoubt.search.query.text_clauses import FuzzyWord, Scope, Word, WordPatter
 from redoubt.search.query.vector_clauses import Knn, VectorRange
 from redoubt.search.schema import WEIGHT_MAX
 
-F = TypeVar("F", bound=FieldIndex)
 # A phrase is one token of the query, and is planned without a pause.
 PHRASE_WORDS_MAX: Final = 4096
 _NO_EMPTY: Final = b"Use `INDEXEMPTY` in field creation in order to index and query for empty strings"
@@ -275,7 +274,7 @@ class Planner:
             )
         return clauses.Among(field.missing, b"ISMISSING{%b}" % name.name)
 
-    def _field(self, name: FieldName, kind: type[F]) -> F | None:
+    def _field[F: FieldIndex](self, name: FieldName, kind: type[F]) -> F | None:
         """Resolve a field of exactly this type. `isinstance` would accept a GEO field as NUMERIC."""
         field = self._index.fields.get(name.name)
         if type(field) is kind:

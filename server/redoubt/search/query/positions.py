@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from array import array
 from collections.abc import Iterator, Sequence
-from typing import Final, TypeAlias
+from typing import Final
 
 import numpy as np
 from numpy.typing import NDArray
@@ -24,8 +24,8 @@ from redoubt.search.index.text_index import Corpus
 from redoubt.search.query.clauses import Clause
 from redoubt.search.query.text_clauses import Words
 
-Positions: TypeAlias = NDArray[np.int64]
-Flags: TypeAlias = NDArray[np.bool_]
+type Positions = NDArray[np.int64]
+type Flags = NDArray[np.bool_]
 
 # The distance between two strings of a JSON array. This is Redis's default for MULTI_TEXT_SLOP.
 VALUE_DISTANCE: Final = 100

@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import Enum
-from typing import TypeAlias
 
 from redoubt.commands.arguments import integer_between
 from redoubt.resp.replies import CommandError
@@ -24,10 +23,10 @@ class Parameter:
     is_negated: bool = False
 
 
-Operand: TypeAlias = bytes | Parameter
-Parameters: TypeAlias = Mapping[bytes, bytes]
+type Operand = bytes | Parameter
+type Parameters = Mapping[bytes, bytes]
 # The names are in lower case.
-Attributes: TypeAlias = Mapping[bytes, Operand]
+type Attributes = Mapping[bytes, Operand]
 
 
 def value_of(operand: Operand, parameters: Parameters) -> bytes:

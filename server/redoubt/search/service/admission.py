@@ -18,7 +18,7 @@ from __future__ import annotations
 import sys
 from collections import deque
 from collections.abc import Iterator
-from typing import Final, Generic, Protocol, TypeVar
+from typing import Final, Protocol
 
 # For each line, the number of slices after which a query moves on, and how many queries run at once.
 LINES: Final = ((1, 1), (16, 1), (sys.maxsize, 2))
@@ -47,10 +47,7 @@ class Query(Protocol):
     wait_ms_max: int
 
 
-Q = TypeVar("Q", bound=Query)
-
-
-class Line(Generic[Q]):
+class Line[Q: Query]:
     """The queries that have used a similar number of slices."""
 
     def __init__(self, slices_max: int, running_max: int) -> None:
@@ -90,7 +87,7 @@ class Line(Generic[Q]):
         return self.running.popleft() if self.running else None
 
 
-class Admission(Generic[Q]):
+class Admission[Q: Query]:
     """The lines of one server."""
 
     def __init__(self) -> None:

@@ -75,7 +75,7 @@ def decode_records(encoded: bytes) -> list[Record]:
             database, kind, name, member, version, is_live, *words = elements
             content = tuple(words) if is_live == b"1" else None
             records.append(Record(abs(int(database)), kind, name, member, int(version), content))
-    except (ProtocolError, ValueError):
+    except ProtocolError, ValueError:
         records = []
     if encode_records(records) != encoded:
         raise ValueError("the search index definitions are damaged")

@@ -18,7 +18,7 @@ import logging
 from collections import deque
 from collections.abc import Callable
 from contextlib import nullcontext
-from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 from redoubt.data.time_slice import SLICE_US, TimeSlice
 from redoubt.hooks.memory import UNCHECKED_BYTES, MemoryHolder
@@ -33,7 +33,6 @@ if TYPE_CHECKING:
     from redoubt.statistics.accounts import Account
 
 log = logging.getLogger("redoubt")
-T = TypeVar("T")
 
 STEPS_PER_SLICE: Final = 256
 # Queries begin inside their commands until they have used this much of one event-loop iteration.
@@ -51,7 +50,7 @@ OVERLOADED: Final = ErrorReply(
 INTERNAL_ERROR: Final = ErrorReply(b"ERR the search command failed unexpectedly. See the server log")
 
 
-class Job(Generic[T]):
+class Job[T]:
     """A computation, and the callback for its result or its error.
 
     The callback runs at most once. A cancelled job stays in its queue until the scheduler skips it.
@@ -112,7 +111,7 @@ class Scheduler(MemoryHolder):
         """Return the footprint for a new query, which needs none without a hard limit."""
         return Footprint(self.state) if self.state.memory.limit_bytes else None
 
-    def spawn(
+    def spawn[T](
         self, work: Work[T], on_done: Callable[[T | ErrorReply], None], footprint: Footprint | None = None
     ) -> Job[T]:
         """Start a job in a later time slice."""
@@ -121,7 +120,7 @@ class Scheduler(MemoryHolder):
         self.wake()
         return job
 
-    def start(self, job: Job[T], wait_ms_max: int) -> None:
+    def start[T](self, job: Job[T], wait_ms_max: int) -> None:
         """Run the first time slice of a query now, if the event loop has time, and queue the rest.
 
         Raise StopIteration with an immediate result, or CommandError.
@@ -143,7 +142,7 @@ class Scheduler(MemoryHolder):
             raise CommandError(OVERLOADED.text)
         self.wake()
 
-    def queue(self, job: Job[T], wait_ms_max: int) -> None:
+    def queue[T](self, job: Job[T], wait_ms_max: int) -> None:
         """Start a query in a later time slice. A refusal also reaches the callback only then."""
         job.wait_ms_max = wait_ms_max
         if not self.queries.enter(job, self.steady_ms()):
@@ -261,7 +260,7 @@ class Scheduler(MemoryHolder):
             job.cancel()
             job.on_done(OVERLOADED)
 
-    def _take_turn(self, job: Job[T]) -> bool:
+    def _take_turn[T](self, job: Job[T]) -> bool:
         """Advance a job, and return whether the job has ended."""
         if job.is_done:
             return True
@@ -293,7 +292,7 @@ def _refused() -> Work[Any]:
     raise CommandError(OVERLOADED.text)
 
 
-def guarded(work: Work[T], check: Callable[[], None]) -> Work[T]:
+def guarded[T](work: Work[T], check: Callable[[], None]) -> Work[T]:
     """Call `check` after each pause of a computation. `check` raises CommandError to end the computation."""
     try:
         while True:

@@ -7,7 +7,7 @@ another node coordinates.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Final, TypeAlias
+from typing import TYPE_CHECKING, Final
 
 from redoubt.resp.replies import CommandError
 
@@ -24,7 +24,7 @@ WITH_COUNTS: Final = b"WITH-COUNTS"
 # A coordinator recognizes a shard of an older release by this text.
 UNKNOWN_OPERATION: Final = b"ERR the command is not a search operation"
 
-Builder: TypeAlias = "Callable[[list[bytes], SearchService], Operation]"
+type Builder = Callable[[list[bytes], SearchService], Operation]
 _BUILDERS: Final[dict[bytes, Builder]] = {}
 
 

@@ -6,12 +6,9 @@ Every write to a database with an index asks this table, and applications can ha
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Generic, TypeVar
-
-T = TypeVar("T")
 
 
-class PrefixTable(Generic[T]):
+class PrefixTable[T]:
     """Items by their key prefixes. A lookup tries each distinct length of a prefix."""
 
     def __init__(self) -> None:

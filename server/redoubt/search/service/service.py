@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
 from redoubt.clients import blocking, holds
 from redoubt.command_table.declare import DURATION_BITS_MAX
@@ -40,7 +40,6 @@ if TYPE_CHECKING:
     from redoubt.search.service.live_index import LiveIndex
     from redoubt.search.service.router import Router
 
-T = TypeVar("T")
 
 # Clients recognize a missing index by one of these phrases, depending on the Redis version that they expect.
 # The first word of an error is its code in INFO errorstats, and must never come from a client.
@@ -154,7 +153,7 @@ class SearchService(SearchHook):
         self.scheduler.queue(job, self._wait_ms_max(operation))
         return job
 
-    def spawn(self, work: Work[T], on_done: Callable[[T | ErrorReply], None]) -> Job[T]:
+    def spawn[T](self, work: Work[T], on_done: Callable[[T | ErrorReply], None]) -> Job[T]:
         """Run the last part of an admitted query in later time slices."""
         return self.scheduler.spawn(self._sendable(work), on_done, self.scheduler.new_footprint())
 
@@ -165,7 +164,7 @@ class SearchService(SearchHook):
         else:
             blocking.unblock(ctx, reply)
 
-    def limited(self, work: Work[T], timeout_ms: int | None, live: LiveIndex | None = None) -> Work[T]:
+    def limited[T](self, work: Work[T], timeout_ms: int | None, live: LiveIndex | None = None) -> Work[T]:
         """Fail a computation after its timeout, or when the index that it reads is retired."""
         limit_ms, clock_ms = self._timeout_ms(timeout_ms), self.scheduler.running_ms
         began_ms = clock_ms()
@@ -206,7 +205,7 @@ class SearchService(SearchHook):
         holds.block(ctx, JobWaiter(job.cancel), wait_reasons.SEARCH)
         return NO_REPLY
 
-    def _sendable(self, work: Work[T]) -> Work[T]:
+    def _sendable[T](self, work: Work[T]) -> Work[T]:
         """Fail a computation whose result cannot be encoded within the memory budget."""
 
         def checked() -> Work[T]:

@@ -164,7 +164,7 @@ class Connection(LinkOwner):
         except CommandError as error:
             self.close(ErrorReply(error.text))
             return
-        except (ProtocolError, ValueError):
+        except ProtocolError, ValueError:
             reply = outcome = None
         if outcome is not None:
             self._replies.decoder.take_rest()  # frees the buffer

@@ -11,7 +11,7 @@ A RESP error instead of a reply means that the peer rejected the sender or does 
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple
 
 import msgpack
 
@@ -62,7 +62,7 @@ class Unavailable:
     reason: str
 
 
-Outcome: TypeAlias = Done | Unavailable | ErrorReply
+type Outcome = Done | Unavailable | ErrorReply
 OTHER_DEFINITION: Final = Unavailable("has another definition of the index")
 
 

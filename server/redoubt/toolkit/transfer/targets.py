@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from redoubt.data.json.tree import depths_in
 from redoubt.data.key_slot import SLOTS
@@ -32,8 +32,6 @@ BATCH_COMMANDS: Final = 1000
 RESTORE_MARKER_KEY: Final = b"redoubt:restore"
 """The key that marks a target during a restore. See `backup/restore/marker.py`."""
 KEY_TEXT_BYTES_MAX: Final = 100
-_Group = TypeVar("_Group")
-_Item = TypeVar("_Item")
 
 
 class Master:
@@ -329,9 +327,11 @@ def key_text(key: bytes) -> str:
     return repr(key[:KEY_TEXT_BYTES_MAX])[1:] + ("..." if len(key) > KEY_TEXT_BYTES_MAX else "")
 
 
-def batches(pairs: Iterable[tuple[_Group, _Item]], size: int) -> Iterator[tuple[_Group, list[_Item]]]:
+def batches[Group, Item](
+    pairs: Iterable[tuple[Group, Item]], size: int
+) -> Iterator[tuple[Group, list[Item]]]:
     """Collect (group, item) pairs into lists of at most `size` items of one group."""
-    pending: dict[_Group, list[_Item]] = {}
+    pending: dict[Group, list[Item]] = {}
     for group, item in pairs:
         pending.setdefault(group, []).append(item)
         if len(pending[group]) == size:

@@ -23,7 +23,7 @@ from bisect import bisect_left, bisect_right
 from collections.abc import Callable
 from itertools import islice
 from operator import itemgetter
-from typing import Any, Final, Generic, TypeVar, cast
+from typing import Any, Final, cast
 
 from redoubt.data.native.buckets.miniatures import Miniatures
 from redoubt.data.native.buckets.policy import Policy
@@ -39,8 +39,6 @@ from redoubt.data.native.buckets.ranks import (
 )
 from redoubt.data.native.memory.object_sizes import INTEGER_BYTES, size_of_length
 from redoubt.data.native.text.glob_match import Matcher
-
-V = TypeVar("V")
 
 # Whether keys and short values are embedded in the bucket. IS_PACKED and SHORT_MAX are not Final, because
 # mypyc would inline the twin's values into the compiled modules.
@@ -65,7 +63,7 @@ def set_inline_codec(
     """Register the functions that encode and decode inline collections. The twin keeps them as objects."""
 
 
-class Entries(dict[bytes, V], Generic[V]):
+class Entries[V](dict[bytes, V]):
     """A mapping of keys to values."""
 
     __slots__ = ("expiries", "stamps")
@@ -196,7 +194,7 @@ class Access:
     def touches(self) -> bool:
         return bool(self.effects & TOUCHES) and not self.policy.is_untouched
 
-    def found(self, values: Entries[V], key: bytes, is_new: bool = False) -> None:
+    def found[V](self, values: Entries[V], key: bytes, is_new: bool = False) -> None:
         policy, touches = self.policy, self.touches() and not is_new
         if (touches or is_new) and policy.rank in (RANK_RECENCY, RANK_FREQUENCY):
             stamps = values.numbers(STAMPS)
@@ -258,7 +256,7 @@ class VictimPool:
         self._taken_score, self.database, key = self._victims.pop(0)
         return key
 
-    def confirm(self, values: Entries[V], key: bytes) -> int:
+    def confirm[V](self, values: Entries[V], key: bytes) -> int:
         """Return the idle time of the taken key in ms, or -1 if it is gone or has become a worse victim."""
         policy = self._policy
         if key not in values or (policy.is_volatile and not expiry_of(values, key)):
@@ -267,7 +265,7 @@ class VictimPool:
             return -1
         return policy.now_ms - policy.accessed_ms(stamp_of(values, key))
 
-    def _score(self, values: Entries[V], key: bytes) -> int:
+    def _score[V](self, values: Entries[V], key: bytes) -> int:
         policy, stamp = self._policy, stamp_of(values, key)
         if policy.rank == RANK_RECENCY:
             bonus_ms = self.reuse_bonus_ms * (policy.stored_counter(stamp) > COUNTER_INITIAL)
@@ -284,18 +282,18 @@ class VictimPool:
             del victims[self._count_max :]
 
 
-def bucket_in(buckets: list[V], key: bytes) -> V:
+def bucket_in[V](buckets: list[V], key: bytes) -> V:
     """Return the key's bucket in the directory of a table that uses linear hashing."""
     return _bucket_of_hash(buckets, hash(key))
 
 
-def _bucket_of_hash(buckets: list[V], hashed: int) -> V:
+def _bucket_of_hash[V](buckets: list[V], hashed: int) -> V:
     mask = (1 << (len(buckets) - 1).bit_length()) - 1
     index = hashed & mask
     return buckets[index if index < len(buckets) else index & mask >> 1]
 
 
-def fetch(values: Entries[V], key: bytes, now_ms: int, access: Access | None) -> object:
+def fetch[V](values: Entries[V], key: bytes, now_ms: int, access: Access | None) -> object:
     """Return the value of a key, None or EXPIRED, and record the access."""
     value = values.get(key)
     if value is None or (values.expiries and (due_ms := values.expiries.get(key)) and now_ms > due_ms):
@@ -307,7 +305,7 @@ def fetch(values: Entries[V], key: bytes, now_ms: int, access: Access | None) ->
     return value
 
 
-def probe(values: Entries[V], key: bytes, now_ms: int, access: Access | None) -> object:
+def probe[V](values: Entries[V], key: bytes, now_ms: int, access: Access | None) -> object:
     """Like `fetch`, but return True instead of the value."""
     found = fetch(values, key, now_ms, access)
     return found if found is None or found is EXPIRED else True
@@ -328,7 +326,7 @@ def put_new(buckets: list[Any], words: list[Any], has_values: bool, dues: list[i
     return len(keys)
 
 
-def put(values: Entries[V], key: bytes, value: V, due_ms: int | None, access: Access | None) -> Any:
+def put[V](values: Entries[V], key: bytes, value: V, due_ms: int | None, access: Access | None) -> Any:
     """Store a value and describe the old value. `due_ms` is as in `set_expiry`, or None for no change."""
     old = _describe(values, key)
     values[key] = value
@@ -341,7 +339,7 @@ def put(values: Entries[V], key: bytes, value: V, due_ms: int | None, access: Ac
     return old
 
 
-def discard(values: Entries[V], key: bytes, access: Access | None = None) -> Any:
+def discard[V](values: Entries[V], key: bytes, access: Access | None = None) -> Any:
     """Remove a key with its numbers, and describe its value. With `access`, the miniatures remove it too."""
     if access is not None and (miniatures := access.sampling(key)) is not None:
         miniatures.delete(access.identity(key))
@@ -355,7 +353,7 @@ def discard(values: Entries[V], key: bytes, access: Access | None = None) -> Any
     return old
 
 
-def _describe(values: Entries[V], key: bytes) -> Any:
+def _describe[V](values: Entries[V], key: bytes) -> Any:
     value = values.get(key)
     if value is None:
         return None
@@ -379,12 +377,12 @@ def expiring_keys(buckets: list[Any], fingerprint: bytes, due_ms: int) -> list[b
     return [key for key in values if expiry_of(values, key) == due_ms and fingerprint_of(key) == fingerprint]
 
 
-def expiry_of(values: Entries[V], key: bytes) -> int:
+def expiry_of[V](values: Entries[V], key: bytes) -> int:
     """Return the expiry time of a key, or 0."""
     return values.expiries.get(key, 0) if values.expiries else 0
 
 
-def set_expiry(values: Entries[V], key: bytes, due_ms: int) -> int:
+def set_expiry[V](values: Entries[V], key: bytes, due_ms: int) -> int:
     """Set the expiry time of an existing key, or remove it with 0. Return the change of the number of keys
     that have an expiry time. A key that had none moves to the end.
     """
@@ -402,12 +400,12 @@ def set_expiry(values: Entries[V], key: bytes, due_ms: int) -> int:
     return int(is_new)
 
 
-def stamp_of(values: Entries[V], key: bytes) -> int:
+def stamp_of[V](values: Entries[V], key: bytes) -> int:
     """Return the access stamp of a key, or -1."""
     return values.stamps.get(key, -1) if values.stamps else -1
 
 
-def adopt_keys(values: Entries[V], access: Access) -> int:
+def adopt_keys[V](values: Entries[V], access: Access) -> int:
     """Add the sampled keys to miniatures that have just started. Return the number of sampled keys."""
     policy, sampled = access.policy, 0
     for key, value in values.items():
@@ -419,12 +417,12 @@ def adopt_keys(values: Entries[V], access: Access) -> int:
     return sampled
 
 
-def entry_sizes(values: Entries[V], size_of: Callable[[Any], int]) -> list[int]:
+def entry_sizes[V](values: Entries[V], size_of: Callable[[Any], int]) -> list[int]:
     """Return the length of each key plus the size of its value, in the order of `key_at`."""
     return [len(key) + size_of(value) for key, value in values.items()]
 
 
-def used_since(values: Entries[V], policy: Policy, since_ms: int) -> list[tuple[bytes, int, int]]:
+def used_since[V](values: Entries[V], policy: Policy, since_ms: int) -> list[tuple[bytes, int, int]]:
     """Return each key that was used since a time, with its idle time in ms and its stored LFU counter."""
     return [
         (key, policy.now_ms - accessed_ms, policy.stored_counter(stamp))
@@ -433,7 +431,7 @@ def used_since(values: Entries[V], policy: Policy, since_ms: int) -> list[tuple[
     ]
 
 
-def scan_entries(
+def scan_entries[V](
     values: Entries[V], first: int, count: int, matcher: Matcher | None, keys: list[bytes]
 ) -> tuple[int, int]:
     """Examine `count` keys in SCAN order from position `first`, and append the matching keys to `keys`.
@@ -451,11 +449,11 @@ def scan_entries(
     return 0 if len(examined) == len(ranked) else last + 1, len(examined)
 
 
-def append_keys(values: Entries[V], matcher: Matcher | None, keys: list[bytes]) -> None:
+def append_keys[V](values: Entries[V], matcher: Matcher | None, keys: list[bytes]) -> None:
     """Append the matching keys to `keys`, in iteration order."""
     keys += values if matcher is None else matcher.select(list(values))
 
 
-def move_entries(values: Entries[V]) -> list[object]:
+def move_entries[V](values: Entries[V]) -> list[object]:
     """Move the bucket's blocks out of closed slabs. Return the values that may own more blocks."""
     return list(values.objects())

@@ -18,18 +18,8 @@ cdef extern from *:
     #if PY_BIG_ENDIAN
     #error "packed entries are written for little-endian processors; build without REDOUBT_MYPYC=1"
     #endif
-    #if PY_VERSION_HEX >= 0x030E0000
-    #define hash_bytes(text, length) Py_HashBuffer(text, length)
-    #elif PY_VERSION_HEX < 0x030D0000
-    #define hash_bytes(text, length) _Py_HashBytes(text, length)
-    #else
-    static Py_hash_t hash_bytes(const void *text, Py_ssize_t length) {
-        Py_hash_t hashed = length ? PyHash_GetFuncDef()->hash(text, length) : 0;
-        return hashed == -1 ? -2 : hashed;
-    }
-    #endif
     """
-    Py_hash_t hash_bytes(const void *text, Py_ssize_t length)
+    Py_hash_t hash_bytes "Py_HashBuffer"(const void *text, Py_ssize_t length)
     uint32_t __builtin_bswap32(uint32_t value) nogil
 
 cdef enum:

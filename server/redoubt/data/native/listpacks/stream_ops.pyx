@@ -16,11 +16,7 @@ from redoubt.data.encodings.stream_id import parse_id
 
 cdef extern from *:
     """
-    #if PY_VERSION_HEX >= 0x030D0000
     #define id_to_bytes(number, out) _PyLong_AsByteArray((PyLongObject *)(number), out, 16, 1, 0, 1)
-    #else
-    #define id_to_bytes(number, out) _PyLong_AsByteArray((PyLongObject *)(number), out, 16, 1, 0)
-    #endif
     #define id_from_bytes(data) _PyLong_FromByteArray(data, 16, 1, 0)
     """
     int id_to_bytes(object number, unsigned char *out) except -1

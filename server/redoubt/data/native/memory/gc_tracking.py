@@ -7,11 +7,7 @@ cannot untrack a list, so only `gc_tracking.pyx` has an effect.
 
 from __future__ import annotations
 
-from typing import TypeVar
 
-T = TypeVar("T")
-
-
-def untracked(items: list[T]) -> list[T]:
+def untracked[T](items: list[T]) -> list[T]:
     """Untrack the list and return it. The list must never be part of a reference cycle, or it leaks."""
     return items

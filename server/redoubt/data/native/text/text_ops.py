@@ -9,13 +9,13 @@ from __future__ import annotations
 from array import array
 from collections.abc import Sequence
 from operator import length_hint
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import numpy as np
 from numpy.typing import NDArray
 
-Integers: TypeAlias = "NDArray[np.uint32] | array[int]"
-Pages: TypeAlias = dict[int, list[Any]]
+type Integers = NDArray[np.uint32] | array[int]
+type Pages = dict[int, list[Any]]
 # A position has the row of its document above this many bits.
 ROW_SHIFT: Final = 40
 _COMPARISONS_MAX: Final = 12

@@ -9,13 +9,13 @@ from __future__ import annotations
 import math
 import operator
 from collections.abc import Callable
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from redoubt.resp.replies import CommandError
 from redoubt.search.pipeline.ordering import sort_key
 from redoubt.search.pipeline.values import Value, number_of, text_of
 
-Operator: TypeAlias = Callable[[Value, Value], Value]
+type Operator = Callable[[Value, Value], Value]
 
 
 def operand(value: Value) -> float:
@@ -37,7 +37,7 @@ def _remainder(dividend: float, divisor: float) -> float:
 def _power(base: float, exponent: float) -> float:
     try:
         return math.pow(base, exponent)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         if base < 0 and not exponent.is_integer():
             return math.nan
         return math.copysign(math.inf, base) if exponent % 2 == 1 else math.inf

@@ -10,14 +10,14 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from redoubt.resp.replies import CommandError
 from redoubt.search.pipeline.expressions.functions import FUNCTIONS
 from redoubt.search.pipeline.expressions.operators import OPERATORS, Operator, operand
 from redoubt.search.pipeline.values import Fields, Value
 
-Evaluator: TypeAlias = Callable[[Fields], Value]
+type Evaluator = Callable[[Fields], Value]
 
 # The hidden property in which the loader passes a document's terms to `matched_terms`.
 MATCHED_TERMS: Final = b"__matched_terms"

@@ -60,7 +60,7 @@ def test_a_union_keeps_the_larger_of_each_two_registers(one: bytes, other: bytes
     text, registers = bytearray(hll.EMPTY), bytearray(left)
     hll_ops.store_dense(text, right)
     assert hll_ops.merge_into(registers, text)
-    assert registers == bytes(map(max, left, right))
+    assert registers == bytes(map(max, left, right, strict=False))
 
 
 @pytest.mark.parametrize("opcodes", [b"\x7f\xff\x00", b"\x7f", b"", b"\x7f\xfe"])
