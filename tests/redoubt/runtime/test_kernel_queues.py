@@ -8,7 +8,7 @@ import struct
 import pytest
 
 from redoubt.clients.shedding import shed_clients, sheddable_bytes
-from redoubt.runtime.net.kernel_queues import UNSENT_BYTES_MAX
+from redoubt.runtime.net.kernel_queues import TCP_NOTSENT_LOWAT, UNSENT_BYTES_MAX
 from testbed.processes import Connection
 from tests.redoubt.runtime.test_handshakes import process  # noqa: F401 - a fixture
 from tests.redoubt.runtime.test_large_output import MIB, Reader, SocketsOnly
@@ -80,11 +80,11 @@ def test_the_cgroup_is_measured_after_much_output(reader):
 
 def test_a_replica_keeps_the_whole_send_queue(reader):
     with served_socket(reader) as served:
-        assert served.getsockopt(socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT) == UNSENT_BYTES_MAX
+        assert served.getsockopt(socket.IPPROTO_TCP, TCP_NOTSENT_LOWAT) == UNSENT_BYTES_MAX
         reader.call(reader.connection.ask, "REPLCONF", "capa", "eof")
         reader.connection.send(b"PSYNC ? -1\r\n")
         reader.process.turn_until(lambda: reader.session.is_replica)
-        assert served.getsockopt(socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT) == 0
+        assert served.getsockopt(socket.IPPROTO_TCP, TCP_NOTSENT_LOWAT) == 0
 
 
 @pytest.mark.parametrize("is_half_closed", [False, True])

@@ -23,6 +23,8 @@ UNSENT_BYTES_MAX: Final = 64 * 1024
 RECEIVE_BUFFER_BYTES: Final = 208 * 1024
 # A fixed receive buffer would slow the requests of a client with a longer round-trip time.
 NEARBY_RTT_US_MAX: Final = 5000
+# From linux/tcp.h. A Python that was built with old headers, such as conda-forge's, lacks the name.
+TCP_NOTSENT_LOWAT: Final = 25
 # The beginning of struct tcp_info, up to tcpi_rtt.
 TCP_INFO_RTT: Final = struct.Struct("68xI")
 # A struct sockaddr with the family AF_UNSPEC.
@@ -31,14 +33,14 @@ NO_ADDRESS: Final = bytes(16)
 
 def bound_queues(descriptor: int) -> None:
     """Limit both queues of a new connection."""
-    set_option(descriptor, socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT, UNSENT_BYTES_MAX)
+    set_option(descriptor, socket.IPPROTO_TCP, TCP_NOTSENT_LOWAT, UNSENT_BYTES_MAX)
     if _round_trip_us(descriptor) <= NEARBY_RTT_US_MAX:
         set_option(descriptor, socket.SOL_SOCKET, socket.SO_RCVBUF, RECEIVE_BUFFER_BYTES)
 
 
 def unbound_send_queue(descriptor: int) -> None:
     """Restore the default for a replica, because only the writes in the kernel survive a killed master."""
-    set_option(descriptor, socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT, 0)
+    set_option(descriptor, socket.IPPROTO_TCP, TCP_NOTSENT_LOWAT, 0)
 
 
 def kernel_bytes(descriptor: int) -> int:
