@@ -30,7 +30,7 @@ PRODUCT = ("server", "operator", "devcluster", "campaigns")
 FUNCTIONS = (ast.FunctionDef, ast.AsyncFunctionDef)
 DEFINITIONS = (*FUNCTIONS, ast.ClassDef)
 DOCUMENTED = (*DEFINITIONS, ast.Module)
-OWN_HIDDEN = {".ci", ".dockerignore", ".github", ".gitignore", ".importlinter"}
+OWN_HIDDEN = {".ci", ".dockerignore", ".github", ".gitignore", ".importlinter", ".python-version"}
 
 
 def tracked(*suffixes: str) -> list[Path]:

@@ -36,7 +36,7 @@ from tests.redoubt_operator.certificate_model import (
 )
 from tests.redoubt_operator.histories import Fault
 from tests.redoubt_operator.password_model import accepts, judge_accounts
-from tests.redoubt_operator.user_model import UsersJudge, listed, told_passwords
+from tests.redoubt_operator.user_model import UsersJudge, listed, told_passwords, unexpired
 from tests.redoubt_operator.world import World
 
 
@@ -250,8 +250,8 @@ def recover(world: World) -> None:
         assert primary["spec"]["selector"]["redoubt.dev/serial"] == str(world.master(0).pod.serial)
     for host in world.hosts.values():
         for one in listed(world.raw) if host.server else ():
-            passwords = world.users.secrets[one["passwordSecretName"]].valid(world.now_s)
-            assert set(host.server.users[one["name"]].digests) == set(passwords)
+            passwords = unexpired(world.users.secrets[one["passwordSecretName"]], world.now_s)
+            assert set(host.server.users[one["name"]].digests) == passwords
     wanted = world.passwords.secrets[world.secret_name].password_hash
     for host in world.hosts.values():
         assert host.server is None or (host.server.sent == wanted and wanted in host.server.accepted)

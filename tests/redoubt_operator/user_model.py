@@ -66,6 +66,10 @@ class UserModel:
         server.users[action.name] = AclUser(True, action.digests, printed)
 
 
+def unexpired(secret: UserSecret, now_s: float) -> set[str]:
+    return {one for one, until_s in secret.passwords if until_s is None or until_s > now_s}
+
+
 def listed(spec: Raw) -> list[dict[str, Any]]:
     """Return the users of a raw spec."""
     return list(spec.get("users") or ())
@@ -103,7 +107,7 @@ class UsersJudge:
         had, self.had = self.had, {}
         for one in listed(world.raw):
             name, secret = one["name"], world.users.secrets.get(one.get("passwordSecretName", ""))
-            stands = set(secret.valid(world.now_s)) if secret else set()
+            stands = unexpired(secret, world.now_s) if secret else set()
             everywhere = set(stands)
             accepted = [accepted_by(host, name) for host in reached]
             for host, digests in zip(reached, accepted, strict=True):

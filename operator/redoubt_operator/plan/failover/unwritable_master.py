@@ -68,19 +68,22 @@ def report_unwritten_files(spec: ClusterSpec, view: ClusterView, shard: Shard, d
         if awaits_aof or status.rdb_pending or status.rdb_error:
             draft.requeue(WAITING_S)
         is_reported = server is shard.master and server.refuses_writes_for_disk  # by `leave_failed_disk`
-        if awaits_aof and status.aof_error:
-            reason, file, error = BlockerReason.AOF_NOT_WRITTEN, "the AOF", status.aof_error
-        elif status.rdb_error and has_save_points(spec) and not is_reported:
-            reason, file, error = BlockerReason.SNAPSHOT_NOT_WRITTEN, "a snapshot", status.rdb_error
-        else:
+        aof_error = status.aof_error if awaits_aof else ""
+        rdb_error = status.rdb_error if has_save_points(spec) and not is_reported else ""
+        if not (error := aof_error or rdb_error):
             continue
+        file = "the AOF" if aof_error else "a snapshot"
         evidence = f"Pod {server.pod.name} cannot write its data to {file}: {error}"
         hint = (
             "If the volume is full, free up space or raise spec.storage.size. Otherwise revert spec.storage "
             "or spec.persistence.mode. Warning: until then, a restart loses the unsaved writes."
         )
         lasts = not gets_room(spec, view, shard, server, error)
-        draft.block(Blocker(reason, evidence, hint, shard.index, needs_action=lasts))
+        draft.block(
+            Blocker(BlockerReason.AOF_NOT_WRITTEN, evidence, hint, shard.index, needs_action=lasts)
+            if aof_error
+            else Blocker(BlockerReason.SNAPSHOT_NOT_WRITTEN, evidence, hint, shard.index, needs_action=lasts)
+        )
         if lasts:
             return
 

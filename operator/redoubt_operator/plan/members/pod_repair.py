@@ -169,23 +169,10 @@ def _report_stuck(
     if now_s - server.pod.created_at_s < STUCK_S:
         draft.requeue(WAITING_S)
         return
-    if view.is_superseded(server):
-        because = f"Deleted Pod {server.pod.name}, which has an outdated revision and {reason}"
-        draft.do(pod_deletion(server, because, grace_period_s=0), WAITING_S)
-        return
-    if _has_former_default_image(spec, view, server):
-        because = f"Deleted Pod {server.pod.name}, which has a former default image and {reason}"
-        draft.do(pod_deletion(server, because, grace_period_s=0), WAITING_S)
-        return
-    if server.pod.claim and server.pod.claim not in {one.name for one in (*shard.claims, *shard.retired)}:
-        because = f"Deleted Pod {server.pod.name}, whose volume {server.pod.claim} no longer exists."
-        draft.do(pod_deletion(server, because, grace_period_s=0), WAITING_S)
-        return
-    if _has_unwanted_volume(view, shard, server):
-        because = (
-            f"Deleted Pod {server.pod.name}, whose volume does not match spec.storage and which {reason}"
+    if phrase := _why_replaced(spec, view, shard, server, reason):
+        draft.do(
+            pod_deletion(server, f"Deleted Pod {server.pod.name}, {phrase}", grace_period_s=0), WAITING_S
         )
-        draft.do(pod_deletion(server, because, grace_period_s=0), WAITING_S)
         return
     if is_ignored:
         hint = "Check that kube-scheduler, or the scheduler in spec.podTemplate.schedulerName, is running."
@@ -227,6 +214,20 @@ def _may_be_pinned(shard: Shard, server: Server) -> bool:
     if "volume" not in message and any(text in message for text in NO_ROOM):
         return False
     return any(one.name == server.pod.claim and one.phase != "Pending" for one in shard.claims)
+
+
+def _why_replaced(spec: ClusterSpec, view: ClusterView, shard: Shard, server: Server, reason: str) -> str:
+    """Return a phrase if a new Pod could start where this one is stuck for `reason`, or else ""."""
+    claim = server.pod.claim
+    if view.is_superseded(server):
+        return f"which has an outdated revision and {reason}"
+    if _has_former_default_image(spec, view, server):
+        return f"which has a former default image and {reason}"
+    if claim and claim not in {one.name for one in (*shard.claims, *shard.retired)}:
+        return f"whose volume {claim} no longer exists."
+    if _has_unwanted_volume(view, shard, server):
+        return f"whose volume does not match spec.storage and which {reason}"
+    return ""
 
 
 def _has_former_default_image(spec: ClusterSpec, view: ClusterView, server: Server) -> bool:
