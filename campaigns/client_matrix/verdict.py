@@ -60,11 +60,14 @@ LIBRARY_LIMITS: Final = (
     LibraryLimit("rueidis", "Replicated", RUEIDIS_CLOSED, 4),
     # A write can cross the close on the network, with any server. A busy client has been redirected before
     # that, and an idle client writes later. The error makes the client reconnect and refresh its slot map.
-    LibraryLimit("rueidis", "Cluster", RUEIDIS_CLOSED, 1, paces=NOT_REDIRECTED),
+    LibraryLimit("rueidis", "Cluster", RUEIDIS_CLOSED, 1, paces=("occasional",)),
     LibraryLimit("node-redis", "Cluster", NODE_REDIS_CLOSED, 1, paces=NOT_REDIRECTED),
     LibraryLimit("valkey-glide", "Cluster", "ConnectionError", 1, paces=NOT_REDIRECTED),
+    # rueidis publishes through every node, so the end of each of six Pods can cross a message.
+    LibraryLimit("rueidis", "Cluster", RUEIDIS_CLOSED, 6, paces=(PUBLISHER,)),
     # A topology refresh closes the connection to a node that has left the map, with any command in flight.
-    LibraryLimit("Lettuce", "Cluster", "^RedisException: Connection closed$", 1),
+    # A command that has just chosen that connection gets the text with "is".
+    LibraryLimit("Lettuce", "Cluster", "^RedisException: Connection (is )?closed$", 1),
     # go-redis cannot see that an idle TLS connection is closed, and spends its four attempts on finding out.
     LibraryLimit("go-redis", "Cluster", GO_REDIS_CLOSED, 3, needs_tls=True, paces=("busy",)),
     # After 45 s of keepalive probes to a deleted Pod, the kernel reports a timeout instead of the close.
