@@ -43,6 +43,7 @@ class Verdicts:
         self._judged: set[tuple[str, int, str]] = set()
         self._obstructed_ms = -NEVER  # When the change last had a reason to fail.
         self._hibernating_ms = -NEVER  # When the spec last requested hibernation.
+        self._kept_ms: dict[tuple[str, str], int] = {}  # When each Pod last had each diverged file.
         self._small_pods = SmallPods(cluster)
         cluster.kubernetes.on_operator_deletion = self._check_deletion
         cluster.kubernetes.on_operator_creation = self._small_pods.check_creation
@@ -79,6 +80,7 @@ class Verdicts:
         cluster, verdict = self.cluster, self.verdict()
         if self.faults() or self._cannot_finish():
             self._obstructed_ms = self.world.now_ms
+        self._note_kept_files()
         if cluster.spec.hibernate:
             self._hibernating_ms = self.world.now_ms
         # A small Pod keeps a fault unsettled, so only the faults that last count here.
@@ -102,13 +104,17 @@ class Verdicts:
         if not self.faults() and not NAMES_CAUSE.search(message):
             raise Violation("verdict", f"the verdict is Failed, but names no field: {message}")
 
+    def _note_kept_files(self) -> None:
+        for placed in self.cluster.kubernetes.pods.values():
+            for path in () if placed.pod.claim else placed.disk:
+                if DIVERGED in path:
+                    self._kept_ms[placed.pod.name, PurePath(path).name] = self.world.now_ms
+
     def _names_kept_file(self, message: str) -> bool:
         """Return whether a message names a diverged file that would end with its Pod, which must stay."""
         return any(
-            f"Pod {one.pod.name} " in message and DIVERGED in path and PurePath(path).name in message
-            for one in self.cluster.kubernetes.pods.values()
-            if not one.pod.claim
-            for path in one.disk
+            f"Pod {pod} " in message and file in message and self.world.now_ms - seen_ms <= NOTICE_MS
+            for (pod, file), seen_ms in self._kept_ms.items()
         )
 
     def _may_have_changed(self) -> bool:
