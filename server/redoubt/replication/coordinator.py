@@ -118,6 +118,7 @@ class Replication(ReplicationHook):
 
     def copy_status(self) -> list[tuple[str, str | int]]:
         files, in_sync = self.replica.diverged_files, self.master.in_sync.replicas()
+        self.replica.unreplicated_write.report_was_read()
         return [
             ("diverged-files", ",".join(files.names)),
             ("diverged-full", int(files.is_full())),

@@ -108,8 +108,7 @@ class Replica:
         was_acknowledged = replication.has_own_writes and stream.written_offset > stream.own_offset
         size_bytes = missing_bytes(self._offered, stream.last_write())
         is_lost = self._verdict is Verdict.LACKS and replication.may_lose_writes()
-        lacks_older_write = self.unreplicated_write.is_missing_from(self._offered)
-        self.unreplicated_write.forget()
+        lacks_older_write = self.unreplicated_write.settle(self._offered)
         if lacks_older_write or (is_lost and (was_acknowledged or not name)):
             self.diverged_files.note_loss(name, size_bytes)
         if was_acknowledged:
@@ -124,9 +123,8 @@ class Replica:
 
     def _report_unsaved_loss(self, offered: History) -> None:
         """Report writes that neither the new master nor this restarted server's files have."""
-        if self.unreplicated_write.is_missing_from(offered):
+        if self.unreplicated_write.settle(offered):
             self.diverged_files.note_loss("", 0, RESTART)
-        self.unreplicated_write.forget()
 
     def full_sync_begins(self) -> None:
         """Record the start of a full sync. This server is not synced until the sync completes."""

@@ -5,6 +5,9 @@ altogether. While a replica is more than IN_TRANSIT_MS behind, the master theref
 write of that age in a small file. If the server later follows a master that lacks the write, the loss is
 certain. Without the file, every write that is older had reached all replicas.
 
+The report of a loss is only in memory. The file therefore stays until the operator has read the report, so
+that a server which crashes first reports the loss again.
+
 No client waits for the file, and a healthy shard has none. Only managed mode uses it.
 """
 
@@ -33,6 +36,7 @@ class UnreplicatedWrite(FileJob):
         self.point: Point | None = None
         self._text = b""
         self._is_busy = False
+        self._is_lost = False  # The write is missing, and nobody has read the report yet.
         self._written_ms = 0
 
     def read(self) -> None:
@@ -43,16 +47,26 @@ class UnreplicatedWrite(FileJob):
         """Store a later position, unless the last one is still recent or waits for the disk."""
         is_due = self.point is None or now_ms - self._written_ms >= REFRESH_MS
         if is_due and not self._is_busy and (self.point is None or point.text() != self.point.text()):
-            self.point, self._written_ms, self._is_busy = point, now_ms, True
+            self.point, self._written_ms, self._is_busy, self._is_lost = point, now_ms, True, False
             self.state.request(WriteFile(self, self._path(), [point.text().encode() + b"\n"], is_last=True))
 
-    def is_missing_from(self, history: History) -> bool:
-        return self.point is not None and history.judge(self.point) is Verdict.LACKS
+    def settle(self, history: History) -> bool:
+        """Compare the write with a new master's history. Return whether a new loss must be reported."""
+        if self._is_lost:
+            return False
+        self._is_lost = self.point is not None and history.judge(self.point) is Verdict.LACKS
+        if not self._is_lost:
+            self.forget()
+        return self._is_lost
+
+    def report_was_read(self) -> None:
+        if self._is_lost:
+            self.forget()
 
     def forget(self) -> None:
         """Drop the position, because all replicas have the write or its loss has been reported."""
         if self.point is not None:
-            self.point = None
+            self.point, self._is_lost = None, False
             if not self._is_busy:
                 self.state.request(RemoveFile(self._path()))
 
