@@ -61,7 +61,7 @@ def test_split_records_arrive_whole_before_close_notify(connect, modules_order, 
 def test_a_changed_record_fails_and_alerts_the_peer(connect):
     client, server = connect(records, records)
     wire = client.encrypt(b"PING")
-    with pytest.raises(ssl.SSLError, match="decrypt|record layer failure"):  # The text depends on OpenSSL.
+    with pytest.raises(ssl.SSLError, match=r"decrypt|record layer failure"):  # It depends on OpenSSL.
         server.receive(wire[:-1] + bytes([wire[-1] ^ 1]))
     with pytest.raises(ssl.SSLError, match="bad record mac"):
         client.receive(server.take_records())
