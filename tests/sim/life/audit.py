@@ -200,6 +200,9 @@ class Audit:
         stranded = kubernetes.stranded()
         running = [one.disk for one in self.world.hosts.values() if one.node is not None]
         running += [disk for claim, disk in kubernetes.volumes.values() if claim.uid in stranded]
+        if self.cluster.layout.persistence == "none":  # A scale-in then owes the moved keys no file.
+            volumes = kubernetes.volumes.values()
+            running += [disk for one, disk in volumes if one.is_retired and one.shard >= self.cluster.shards]
         disks = [disk for disk in self.world.disks if not any(disk is one for one in running)]
         names = {"appendonly" if one.persistence == "aof" else "dump.rdb" for one in self.cluster.all_layouts}
         files = [
