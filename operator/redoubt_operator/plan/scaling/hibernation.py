@@ -10,6 +10,7 @@ members/member_count.py and failover/promotion.py repair.
 """
 
 from collections.abc import Iterable
+from itertools import chain
 from typing import Final
 
 from redoubt_operator.model.blockers import BlockerReason
@@ -117,8 +118,9 @@ def _awaits_repair(view: ClusterView, draft: Draft, now_s: float) -> bool:
 
 def _lacks_room(spec: ClusterSpec, view: ClusterView, draft: Draft) -> bool:
     """Return whether a master's final snapshot may not fit. A deleted Pod cannot wait for room forever."""
-    masters = (one.master for one in view.shards if one.master is not None and not one.is_empty)
-    measured = (one for one in masters if one.status is not None and one.status.disk_free_bytes >= 0)
+    # During a failover, any member may have the newest data.
+    holders = ((one.master,) if one.master else one.servers for one in view.shards if not one.is_empty)
+    measured = (one for one in chain(*holders) if one.status is not None and one.status.disk_free_bytes >= 0)
     full = [one for one in measured if not has_snapshot_room(one)]
     if not full or spec.persistence_mode is not PersistenceMode.RDB:
         return False

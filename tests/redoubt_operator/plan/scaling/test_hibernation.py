@@ -157,6 +157,18 @@ def test_no_member_stops_while_the_final_snapshot_may_not_fit() -> None:
     assert world.hosts == {}
 
 
+def test_a_crash_of_the_master_does_not_start_a_hibernation_that_lacks_room() -> None:
+    world = running({"shards": 1, **VOLUMES}, elects=False)
+    for host in world.hosts.values():
+        host.server.disk_free_bytes = 0
+    hibernate(world)
+    world.kill("demo-0-0")
+    for _ in range(3):
+        assert kinds(world.reconcile(), DeletePod) == []
+        world.step()
+    assert world.master(0).pod.name == "demo-0-1"
+
+
 def test_persistence_that_was_just_turned_on_is_waited_for() -> None:
     world = running({"shards": 1, "replicasPerShard": 0, **VOLUMES, "persistence": {"mode": "none"}})
     world.edit(persistence={"mode": "rdb"}, hibernate=True)
