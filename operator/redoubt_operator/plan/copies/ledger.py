@@ -124,7 +124,7 @@ def _describe_discard(shard: Shard, pod: str, status: MemberStatus) -> str:
     if status.discarded_file:
         return f"{text} They are in its file {status.discarded_file}."
     if status.discarded_cause == "restart":
-        return f"{text} The server restarted before it had saved them."
+        return f"{text} The server has restarted since. status.keptCopies names any copy that remains."
     return f"{text} {UNSAVED}"
 
 
