@@ -52,6 +52,7 @@ class UnsavedWrites(ChangeListener):
         self._started_from_files = False
         self._is_watching = False
         self._last_write_offset = 0
+        self._ticked_offset = 0
         self._replica_count = 0
         self._sync_count = 0
         self._marks_next_write = False
@@ -81,7 +82,8 @@ class UnsavedWrites(ChangeListener):
             self._is_watching = False
             replication.unwatch(self)
         if is_needed and replication.offset:
-            self._mark_if_unsaved(replication.offset)
+            self._mark_if_unsaved(self._unsaved_offset())
+        self._ticked_offset = replication.offset
         self._follow_replicas()
 
     def changed(self, database: int, argv: list[bytes]) -> None:
@@ -91,6 +93,16 @@ class UnsavedWrites(ChangeListener):
         if self._marks_next_write:
             self._marks_next_write = False
             self._mark_last_write()
+
+    def _unsaved_offset(self) -> int:
+        """Return an offset that this node's snapshot lacks, for the marker.
+
+        A replica that has caught up after a restart is beyond its last write by the master's pings. The
+        master's snapshot may have every write and still end before those.
+        """
+        replication = self.state.replication
+        written = replication.last_write_offset()
+        return written if replication.is_replica and written > self._ticked_offset else replication.offset
 
     def _follow_replicas(self) -> None:
         count = self.state.replication.successor_count()
