@@ -394,3 +394,32 @@ def test_a_restored_target_does_not_wait_for_its_next_save_point(points: str, sa
         target.kill()
         target.start()
         assert ask(target, "KEYS", "*") == [b"key"] * saves
+
+
+@pytest.mark.parametrize("kind", sorted(SERVERS))
+def test_a_restore_fails_if_the_target_cannot_save_and_works_after_the_repair(kind: str) -> None:
+    with SERVERS[kind](*AT_ONCE, "--save", "3600 1") as target:
+        (obstacle := Path(target.directory, "dump.rdb")).mkdir()
+        with pytest.raises(TransferError, match="cannot save a snapshot") as raised:
+            restore_into(target, MemoryPoint(strings(b"key")))
+        assert raised.value.reason is Reason.TARGET_REFUSES
+        obstacle.rmdir()
+        ask(target, "SAVE")
+        assert restore_into(target, MemoryPoint(strings(b"key"))).verified == 1
+        assert ask(target, "KEYS", "*") == [b"key"]
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        "CONFIG SET stop-writes-on-bgsave-error no",
+        "CONFIG SET appendonly yes",
+        "ACL SETUSER default -bgsave",
+        "ACL SETUSER default -config",
+    ],
+)
+def test_a_restore_needs_no_snapshot_that_the_target_does_without_or_forbids(command: str) -> None:
+    with server_process(*AT_ONCE, "--save", "3600 1") as target:
+        Path(target.directory, "dump.rdb").mkdir()
+        ask(target, *command.split())
+        assert restore_into(target, MemoryPoint(strings(b"key"))).verified == 1

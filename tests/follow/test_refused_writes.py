@@ -207,3 +207,20 @@ def test_a_source_that_restarts_empty_does_not_empty_the_target() -> None:
             set_keys(source, 200, size=2)
             follow.cut_over("--source-lost")
         assert everything([target]) == before
+
+
+def test_a_target_that_cannot_save_leaves_the_source_open_until_the_repair() -> None:
+    with redis_process(*AT_ONCE) as source, server_process(*AT_ONCE, "--save", "3600 1") as target:
+        (obstacle := Path(target.directory, "dump.rdb")).mkdir()
+        ask(source, "SET", "a", 0)
+        with following(address(source), target) as follow:
+            follow.wait_until_following()
+            refused = follow.run("cutover")
+            assert refused.returncode != 0
+            assert "MISCONF" in refused.stdout + refused.stderr
+            assert ask(source, "INCR", "a") == 1
+            obstacle.rmdir()
+            ask(target, "SAVE")
+            follow.wait_until_close()
+            assert follow.cut_over()["cutover"]["verifiedKeys"] == 1
+        assert ask(target, "GET", "a") == b"1"

@@ -1,9 +1,9 @@
 """Run the cutover, in which the target replaces the source.
 
-    compare all keys -> pause writes -> apply the last writes -> compare the keys written meanwhile
-                     -> close the source -> open the target
+    save the target -> compare all keys -> pause writes -> apply the last writes
+                    -> compare the keys written meanwhile -> close the source -> open the target
 
-The first step runs in the background of the main loop. If the pause takes too long, the data differs or a
+The first two steps run in the background of the main loop. If the pause takes too long, the data differs or a
 signal arrives, the source accepts writes again and following continues. If the process is killed instead,
 the next process ends the cutover (`fence_record.py`).
 
@@ -31,6 +31,7 @@ from redoubt.toolkit.connection import LinkError
 from redoubt.toolkit.nodes import ClusterError
 from redoubt.toolkit.transfer.connections import transfer_error
 from redoubt.toolkit.transfer.errors import Reason, TransferError
+from redoubt.toolkit.transfer.target_snapshots import save_soon, trial_saves
 
 PAUSE_TIMEOUT_MS: Final = 5_000
 # The share of the pause for applying and comparing the last writes. The rest is for opening the target.
@@ -64,7 +65,7 @@ class Cutover:
     ) -> None:
         self.request = request
         self.is_busy = True
-        """False if the last step only waited for the replicator."""
+        """False if the last step only waited for the replicator or for a snapshot."""
         self._replicator = replicator
         self._masters = masters
         self._target = target
@@ -127,6 +128,9 @@ class Cutover:
 
     def _run(self) -> Iterator[bool]:
         self._connect_fences()  # fails before the long comparison if the source cannot be closed
+        for _ in trial_saves(self._target):
+            self._busy_s = time.monotonic()  # The target is not lagging.
+            yield False
         if self._compares:
             yield from self._comparison.in_background()
             self._comparison.prepare_pause()
@@ -306,4 +310,4 @@ def open_target(target: FollowTarget) -> None:
         target.release_members()
     except ClusterError as error:
         raise unavailable(error) from None
-    target.save_soon()
+    save_soon(target)

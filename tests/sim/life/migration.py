@@ -4,6 +4,7 @@ The clients write to the source until the cutover. The faults hit the source, th
 
 - A cutover succeeds, or the cluster becomes Ready, only if the target has exactly the data of the source.
 - From then on, the source acknowledges no write.
+- The source is closed only after a target with RDB persistence has saved the data.
 - After the repair, the source accepts writes again unless a cutover has succeeded, or the target has lost
   its data, which includes the record of the closed servers.
 - After the repair, a cutover succeeds, or a person starts over after several failovers of the source.
@@ -30,7 +31,7 @@ from redoubt_operator.observe.projection import job_report
 from redoubt_operator.plan.backup.lost_result import KEEP
 from redoubt_operator.plan.core.conditions import ANNOTATION_ACKNOWLEDGE_LOSS
 from testbed.simulator.programs import Program
-from testbed.simulator.world import CLIENT_PORT, NotInTime
+from testbed.simulator.world import CLIENT_PORT, NotInTime, World
 from tests.sim.job_pods import local_arguments, note_exit
 from tests.sim.life.audit import Audit
 from tests.sim.life.clients import PAUSE_MS, Clients
@@ -72,6 +73,8 @@ class Migration:
         self._follower: Program | None = None
         self._cutover: Program | None = None
         clients.is_held = True
+        self._was_closed = False
+        self.world.watchers.append(self._check_closure)
         self.world.after(0, self._poll)
         for journal in clients.journals:
             self.world.after(PAUSE_MS[1], partial(self._write, journal))
@@ -153,6 +156,16 @@ class Migration:
         return [
             one for one, node in nodes.items() if node and node.state.config.min_replicas_to_write == count
         ]
+
+    def _check_closure(self, _: World) -> None:
+        if self._was_closed or not self._closed_servers():
+            return
+        self._was_closed = True
+        if all(one.persistence == "rdb" for one in self.cluster.all_layouts):
+            files = [one for _, disk in self.cluster.kubernetes.volumes.values() for one in disk.items()]
+            for key in (journal.key for journal in self.clients.journals):
+                if not any(path.endswith("/dump.rdb") and key in data for path, data in files):
+                    raise Violation("migration", f"the source is closed, but no snapshot has {key!r}")
 
     def _poll(self) -> None:
         self.world.after(POLL_MS, self._poll)

@@ -2,7 +2,7 @@
 
 1. Read the whole restore point and check that the target can accept it. A refusal here writes nothing.
 2. Write the marker key and the indexes, send each key to the master of its slot, and load the functions.
-3. Wait for the replicas, count the keys, and delete the marker.
+3. Wait for the replicas, count the keys, let the target save them, and delete the marker.
 
 After a temporary failure or a signal the marker stays, and the same command starts the restore again. After a
 permanent failure the restore removes its writes. The data is streamed and never held in memory as a whole.
@@ -11,6 +11,7 @@ permanent failure the restore removes its writes. The data is streamed and never
 from __future__ import annotations
 
 import tempfile
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
@@ -33,7 +34,7 @@ from redoubt.backup.restore.overcommit import overcommitted
 from redoubt.backup.restore.preflight import check_target
 from redoubt.backup.restore.restore_point import RestorePoint
 from redoubt.backup.restore.rollback import Libraries, remove_keys
-from redoubt.backup.restore.target_verifier import TargetVerifier
+from redoubt.backup.restore.target_verifier import POLL_MS, TargetVerifier
 from redoubt.data.types.value import Value
 from redoubt.search.service.catalog import Catalog
 from redoubt.toolkit.nodes import ClusterError, SlotRange
@@ -42,6 +43,7 @@ from redoubt.toolkit.transfer.errors import TEMPORARY_REASONS, Reason, TransferE
 from redoubt.toolkit.transfer.follower_keys import is_own
 from redoubt.toolkit.transfer.key_sender import Counts, KeySender, sender_slots
 from redoubt.toolkit.transfer.progress import Progress
+from redoubt.toolkit.transfer.target_snapshots import save_soon, trial_saves
 from redoubt.toolkit.transfer.targets import RESTORE_MARKER_KEY, Master, TransferTarget
 
 INVENTORY_MEMORY_BYTES: Final = 8 << 20
@@ -120,7 +122,7 @@ class _Restore:
         with overcommitted(self._target) as masters:
             self._verifier.overcommitted = masters
             result = self._write()
-        self._target.save_soon()
+        save_soon(self._target)
         return result
 
     def _write(self) -> Restored:
@@ -131,6 +133,7 @@ class _Restore:
         try:
             self._send()
             self._verify()
+            self._save()
             self._release()
         except TransferError as error:
             raise_if_interrupted()
@@ -160,6 +163,13 @@ class _Restore:
         self._verifier.wait_for_replicas()
         self._check_marker()
         self._result.verified = self._verifier.count_keys(self._inventory)
+
+    def _save(self) -> None:
+        """Save while the marker exists, so that a restore that is killed meanwhile can start again."""
+        self._progress.enter("Saving")
+        self._target.disconnect()
+        for _ in trial_saves(self._target):
+            time.sleep(POLL_MS / 1000)
         self._check_marker()
 
     def _check_marker(self) -> None:

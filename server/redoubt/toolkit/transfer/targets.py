@@ -7,7 +7,6 @@ the previous one, so at most two batches per master are in memory.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import suppress
 from typing import Any, Final
 
 from redoubt.data.json.tree import depths_in
@@ -198,18 +197,6 @@ class TransferTarget:
         """Wait for the replies to all commands. Raises TransferError."""
         for master in self.masters:
             master.finish()
-
-    def save_soon(self) -> None:
-        """Start a snapshot on each master that has only save points, which can be an hour away.
-
-        The transfer is complete, so a refusal is no failure. The server reports a failed save by itself.
-        """
-        for node in (master.node for master in self.masters):
-            with suppress(ClusterError):
-                points = node.execute("CONFIG", "GET", "save")
-                has_points = isinstance(points, list) and any(points[1:])
-                if has_points and info_fields(node, "persistence").get("aof_enabled") == "0":
-                    node.execute("BGSAVE", "SCHEDULE")
 
     def disconnect(self) -> None:
         """Close the connections before a pause, which could exceed the server's idle timeout.
