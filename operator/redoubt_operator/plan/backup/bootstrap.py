@@ -22,7 +22,12 @@ from redoubt_operator.plan.backup.lost_result import (
 )
 from redoubt_operator.plan.backup.member_addresses import names_no_member
 from redoubt_operator.plan.backup.restore_report import restored_message
-from redoubt_operator.plan.backup.volume_adoption import NOT_EMPTY_HINT, TARGET_NOT_EMPTY, adopt_volumes
+from redoubt_operator.plan.backup.volume_adoption import (
+    NOT_EMPTY_HINT,
+    START_OVER,
+    TARGET_NOT_EMPTY,
+    adopt_volumes,
+)
 from redoubt_operator.plan.core.completeness import data_gaps, is_bootstrapping
 from redoubt_operator.plan.core.conditions import FOLLOWING, RESTORING_S, slots_covered
 from redoubt_operator.plan.core.draft import WAITING_S, Blocker, Draft
@@ -129,6 +134,8 @@ def reconcile_bootstrap(spec: ClusterSpec, view: ClusterView, draft: Draft, now_
         draft.do(DeletePod(work.name, work.uid, work.resource_version, because), WAITING_S)
     if after.phase is Phase.FAILED:
         hint = "Fix the reported error, then delete the cluster and create it again."
+        if spec.storage is not None and not follows and after.reason == "TargetRefuses":
+            hint = f"Fix the reported error. {START_OVER}"  # The volumes may be the cause.
         hint = NOT_EMPTY_HINT if after.reason == TARGET_NOT_EMPTY else hint
         hint = unknown_result_hint(spec, view, draft) if may_have_finished(after, view) else hint
         draft.block(Blocker(BlockerReason.RESTORE_FAILED, f"{after.reason}: {after.message}", hint))

@@ -202,3 +202,14 @@ def test_volumes_of_a_cluster_without_a_bootstrap_are_not_taken_for_a_restore() 
     world.edit(bootstrap=BACKUP)
     apply(world)
     assert (restored(world), recorded_sources(world)) == (("False", "Restoring"), {"none"})
+
+
+@pytest.mark.parametrize(
+    ("bootstrap", "reason", "names_volumes"),
+    [(BACKUP, "TargetRefuses", True), (BACKUP, "WrongKey", False), (SERVER, "TargetRefuses", False)],
+)
+def test_only_a_refused_restore_starts_over_on_new_volumes(bootstrap, reason, names_volumes):
+    world = begun(bootstrap)
+    end_bootstrap(world, 1, reason=reason, message="cannot save a snapshot")
+    [hint] = [one["hint"] for one in world.status["blockers"] if one["reason"] == "RestoreFailed"]
+    assert ("PersistentVolumeClaims" in hint) is names_volumes
