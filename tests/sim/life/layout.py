@@ -26,6 +26,7 @@ AMPLE_SIZE: Final = "1Gi"
 # The planner reserves 64Mi, so this limit leaves 64 KiB for data. `runs.play` lifts the planner's minimum.
 TINY_MEMORY: Final = "65616Ki"
 TINY_SIZE: Final = "32Ki"
+TIGHT_SIZES: Final = ("1Mi", "1400Ki")  # These hold two snapshots of one shard, but not much more.
 TINY_DATA_BYTES: Final = 96 * 1024  # More data than this fits in neither.
 # The values of each field that the checks depend on, from the weakest promise to the strongest.
 STRENGTHS: Final[Mapping[str, Sequence[str | int]]] = {

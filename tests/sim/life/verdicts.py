@@ -3,7 +3,7 @@
 - The verdict that Helm and Flux read is Current only if the change is in force.
 - The verdict becomes Failed only if the change cannot finish, and then names a field or a policy.
 - The operator never deletes the last member of a shard that can hold the shard's data.
-- `small_pods.py` has the checks for a LimitRange that is too low.
+- `small_pods.py` checks a LimitRange that is too low, and `quota_order.py` a full quota.
 
 The verdict follows sigs.k8s.io/cli-utils/pkg/kstatus. Which values cannot work follows from the constants in
 `layout.py`, and not from the product's own estimates.
@@ -22,7 +22,8 @@ from tests.sim.kubernetes import Placed
 from tests.sim.life.audit import DIVERGED, NOTICE_MS
 from tests.sim.life.cluster import Cluster
 from tests.sim.life.disturbances import NEVER, Disturbance, Disturbances, Effect
-from tests.sim.life.layout import TINY_DATA_BYTES, TINY_MEMORY, TINY_SIZE
+from tests.sim.life.layout import TIGHT_SIZES, TINY_DATA_BYTES, TINY_MEMORY, TINY_SIZE
+from tests.sim.life.quota_order import QuotaOrder
 from tests.sim.life.script import Violation
 from tests.sim.life.small_pods import SmallPods
 from tests.sim.managed_sites import USER_PENDING
@@ -45,8 +46,9 @@ class Verdicts:
         self._hibernating_ms = -NEVER  # When the spec last requested hibernation.
         self._kept_ms: dict[tuple[str, str], int] = {}  # When each Pod last had each diverged file.
         self._small_pods = SmallPods(cluster)
+        self._quota_order = QuotaOrder(cluster)
         cluster.kubernetes.on_operator_deletion = self._check_deletion
-        cluster.kubernetes.on_operator_creation = self._small_pods.check_creation
+        cluster.kubernetes.on_operator_creation = self._check_creation
 
     def verdict(self) -> str:
         cluster = self.cluster
@@ -87,6 +89,7 @@ class Verdicts:
         is_disturbed = any(one.effect is not Effect.PLANNED for one in self.disturbances.active())
         is_due = not is_disturbed and self.disturbances.is_operator_working()
         self._small_pods.check(is_current=verdict == CURRENT, is_due=is_due)
+        self._quota_order.check()
         key = (cluster.meta.uid, cluster.meta.generation, verdict)
         if key in self._judged:
             return  # A pipeline acts on the first verdict.
@@ -123,7 +126,7 @@ class Verdicts:
 
     def _is_revert_of_mistake(self) -> bool:
         """Return whether the obstacle had ended before this generation, which must then never fail."""
-        return self._obstructed_ms < self.cluster.edited_ms and not self.faults()
+        return self._obstructed_ms <= self.cluster.edited_ms and not self.faults()
 
     def _wants_tiny_members(self) -> bool:
         wanted = self.cluster.wanted
@@ -140,6 +143,7 @@ class Verdicts:
         lacks_quota = 0 < kubernetes.pods_max < shards * (spec.members_per_shard + needs_extra)
         cannot_hibernate = spec.hibernate and not wanted.can_hibernate
         is_tiny = self._wants_tiny_members()
+        is_tiny |= wanted.size in TIGHT_SIZES and (wanted.persistence == "aof" or cluster.shards < shards)
         return is_tiny or lacks_quota or cannot_hibernate or self._cannot_merge() or self._needs_resync()
 
     def _needs_resync(self) -> bool:
@@ -153,6 +157,10 @@ class Verdicts:
             map(self._is_roomy, cluster.kubernetes.pods.values())
         )
         return is_limited and cluster.shards < len(cluster.members)
+
+    def _check_creation(self, placed: Placed) -> None:
+        self._small_pods.check_creation(placed)
+        self._quota_order.note_creation(placed)
 
     def _check_deletion(self, placed: Placed) -> None:
         cluster, shard = self.cluster, placed.pod.shard or 0

@@ -134,7 +134,11 @@ def must_be_replaced(view: ClusterView, server: Server) -> bool:
 def create_missing_pods(
     spec: ClusterSpec, view: ClusterView, shard: Shard, draft: Draft, now_s: float
 ) -> None:
-    """Create the missing members, reusing unmounted volumes first."""
+    """Create the missing members, reusing unmounted volumes first.
+
+    A quota may have no room for all Pods, and a shard without a master waits for every volume with data. A
+    new member therefore comes last, and waits while another member is about to return to its volume.
+    """
     if spec.storage is None and shard.master is None and shard.unmounted:
         draft.block(_storage_missing(shard))
         return
@@ -161,12 +165,14 @@ def create_missing_pods(
             and not claim.is_terminating
             and (_needs_every_volume(shard) or matches_storage(spec, claim))
         ),
-        key=lambda claim: claim.serial if claim.serial is not None else 0,
+        key=lambda claim: (claim.is_blank, claim.serial or 0),
     )
     claimed = {claim.serial for claim in (*shard.claims, *shard.retired) if claim.serial is not None}
     # A member beyond the regular count exists only to mount a volume. A new volume would raise that need.
     reusable = 0 if spec.storage is None else len(orphans)
     missing = min(missing, max(regular - len(present), reusable))
+    if not all(one.is_staying for one in present):
+        missing = min(missing, sum(not one.is_blank for one in orphans))
     for _ in range(missing):
         if spec.storage is not None and orphans:
             claim = orphans.pop(0)
