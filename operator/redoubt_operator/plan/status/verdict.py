@@ -32,6 +32,7 @@ from redoubt_operator.plan.sites.group import is_standby
 from redoubt_operator.resource.spec import ClusterSpec
 
 WITHOUT_FILES: Final = frozenset({("appendonly", "no"), ("save", "")})
+SAVE_FAILS: Final = (BlockerReason.DISK_REFUSES_WRITES, BlockerReason.SNAPSHOT_NOT_WRITTEN)
 
 
 def with_verdict(
@@ -60,7 +61,7 @@ def _stalled(draft: Draft) -> Condition:
         one
         for one in draft.blockers
         if one.reason.type.priority is not Priority.MEMBER or one.shard not in repairing
-        if one.reason is not BlockerReason.DISK_REFUSES_WRITES or one.shard not in relieved
+        if one.reason not in SAVE_FAILS or one.shard not in relieved
     )
     stalling = next((one for one in lasting if one.is_stalling), None)
     if stalling is None:
