@@ -281,7 +281,7 @@ class BlockerReason(DeclaredBlocker):
     )
     SNAPSHOT_NOT_WRITTEN = (
         BlockerType("SnapshotNotWritten", Priority.OPERATION, Stalls.SOMETIMES),
-        "A member cannot write the first snapshots of a new persistence mode.",
+        "A member cannot write the first snapshots of a new persistence mode or standby site.",
         "Raise `storage.size`, or revert `persistence.mode`.",
     )
     VOLUME_NOT_EXPANDED = (
@@ -291,8 +291,8 @@ class BlockerReason(DeclaredBlocker):
     )
     NO_HEADROOM = (
         BlockerType("NoHeadroom", Priority.OPERATION, Stalls.YES),
-        "The slots would not fit into the memory of their target shard.",
-        "Delete keys, raise the memory limit, or keep more shards.",
+        "The slots would not fit into the memory or the volumes of their target shard.",
+        "Delete keys, raise the memory limit or `storage.size`, or keep more shards.",
     )
     SCALE_IN_WAITS = (
         BlockerType("ScaleInWaits", Priority.OPERATION, Stalls.NO),

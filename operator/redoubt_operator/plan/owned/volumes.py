@@ -59,8 +59,13 @@ def expanding_claims(spec: ClusterSpec, view: ClusterView) -> list[Claim]:
 
 def is_undersized(spec: ClusterSpec, shard: Shard, member: Server) -> bool:
     """Return whether a member's volume has less capacity than the spec requests."""
+    return spec.storage is not None and 0 < capacity_bytes(shard, member) < _bytes(spec.storage.size)
+
+
+def capacity_bytes(shard: Shard, member: Server) -> int:
+    """Return the size of a member's volume, or 0 if the member has none."""
     sizes = (one.size_actual or one.size_requested for one in shard.claims if one.name == member.pod.claim)
-    return spec.storage is not None and any(0 < _bytes(one) < _bytes(spec.storage.size) for one in sizes)
+    return _bytes(next(sizes, "0"))
 
 
 def provisioned_size(view: ClusterView) -> str:

@@ -1,8 +1,9 @@
-"""Check that planned slot migrations fit into the memory of their target shards.
+"""Check that planned slot migrations fit into the memory and the volumes of their target shards.
 
 For each member of a target shard, the current usage plus the net incoming bytes must stay within `SHARE_MAX`
 of maxmemory, or else of the container limit. Without slot statistics, a server's memory counts as evenly
 spread over its slots. Under an allkeys eviction policy, everything fits (`leaving_cache.py`).
+A snapshot counts with the size of the data in memory, although it is usually smaller.
 """
 
 from collections.abc import Mapping
@@ -13,34 +14,61 @@ from redoubt_operator.model.slots import SlotRange, slots_in
 from redoubt_operator.plan.config.member_memory import SHARE_MAX
 from redoubt_operator.plan.core.conditions import CACHE_POLICIES
 from redoubt_operator.plan.core.view import ClusterView, Server, Shard
+from redoubt_operator.plan.owned.volumes import capacity_bytes
+from redoubt_operator.resource.directives import has_save_points
 from redoubt_operator.resource.spec import ClusterSpec
+from redoubt_operator.resource.storage import PersistenceMode
 
 MIB: Final = 1024 * 1024
+SNAPSHOTS_ON_VOLUME: Final = 2  # The last one, and the next while it is written. An AOF adds its base.
 
 Moves = Mapping[tuple[int, int], tuple[SlotRange, ...]]
 
 
 def headroom_shortfall(view: ClusterView, moves: Moves, spec: ClusterSpec) -> str:
-    """Describe each member that would exceed its limit, or return "" if everything fits."""
-    if spec.memory.eviction_policy in CACHE_POLICIES:
-        return ""
+    """Describe each member that would exceed its memory or its volume, or return "" if everything fits."""
     change: dict[int, int] = {}
     for (source, target), slots in moves.items():
         size = _size_of(view.shards[source], slots)
         change[target] = change.get(target, 0) + size
         change[source] = change.get(source, 0) - size
-    reasons = []
-    for shard in view.shards:
-        coming = change.get(shard.index, 0)
-        for server in shard.staying if coming > 0 else ():
-            limit = limit_bytes(server)
-            used = used_bytes(server, shard)
-            if limit and used + coming > SHARE_MAX * limit:
-                reasons.append(
-                    f"Pod {server.pod.name} uses {_mib(used)} and would receive {_mib(coming)}. The total "
-                    f"of {_mib(used + coming)} exceeds the limit of {_mib(int(SHARE_MAX * limit))}."
-                )
-    return " ".join(reasons)
+    reasons = (
+        _memory_shortfall(spec, shard, server, coming) or _volume_shortfall(spec, view, server, coming)
+        for shard in view.shards
+        if (coming := change.get(shard.index, 0)) > 0
+        for server in shard.staying
+    )
+    return " ".join(filter(None, reasons))
+
+
+def _memory_shortfall(spec: ClusterSpec, shard: Shard, server: Server, coming: int) -> str:
+    limit, used = limit_bytes(server), used_bytes(server, shard)
+    if spec.memory.eviction_policy in CACHE_POLICIES or not limit or used + coming <= SHARE_MAX * limit:
+        return ""
+    return (
+        f"Pod {server.pod.name} uses {_mib(used)} and would receive {_mib(coming)}. The total "
+        f"of {_mib(used + coming)} exceeds the limit of {_mib(int(SHARE_MAX * limit))}."
+    )
+
+
+def _volume_shortfall(spec: ClusterSpec, view: ClusterView, server: Server, coming: int) -> str:
+    """A migration saves only one snapshot, so a volume without room for the next would fail much later.
+
+    A shard may always grow to about the size of the largest shard, because a scale-out relieves full volumes.
+    """
+    status, capacity = server.status, capacity_bytes(view.shards[server.shard], server)
+    if status is None or not capacity or not has_save_points(spec):
+        return ""
+    total = min(status.dataset_bytes + coming, limit_bytes(server) or status.dataset_bytes + coming)
+    largest = max(one.status.dataset_bytes for one in view.servers if one.status is not None)
+    needed = total * (SNAPSHOTS_ON_VOLUME + (spec.persistence_mode is PersistenceMode.AOF))
+    # Some provisioners do not enforce the size of a claim.
+    if SHARE_MAX * total <= largest or needed <= max(capacity, status.disk_free_bytes):
+        return ""
+    return (
+        f"Pod {server.pod.name} would hold {_mib(total)}, whose files can take {_mib(needed)}, but "
+        f"its volume has {_mib(capacity)}."
+    )
 
 
 def used_bytes(server: Server, shard: Shard) -> int:

@@ -288,8 +288,8 @@ def _headroom_blocker(shortfall: str) -> Blocker:
     return Blocker(
         BlockerReason.NO_HEADROOM,
         shortfall,
-        "Delete keys, raise the memory limit in spec.resources, or keep more shards in spec.shards. "
-        "Several shards need the topology Cluster.",
+        "Delete keys, raise the memory limit in spec.resources or a volume's size in spec.storage, or keep "
+        "more shards in spec.shards. Several shards need the topology Cluster.",
     )
 
 
