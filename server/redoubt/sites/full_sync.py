@@ -97,6 +97,8 @@ class Safeguards:
 
     def permit_discard(self, verdict: Verdict) -> bool:
         """Return whether another copy has this dataset. Otherwise begin to save a diverged file."""
+        if self.slots.lost_at_primary():
+            verdict = Verdict.LACKS
         if verdict is Verdict.CONTAINS or self._has_saved_diverged:
             return True
         self._is_loss = verdict is Verdict.LACKS

@@ -75,6 +75,14 @@ class Departure:
 
 
 @dataclass(frozen=True, slots=True)
+class EmptyStart:
+    """The claim with which a lineage began without keys. It lacks the keys of every older claim."""
+
+    slots: int
+    rank: tuple[int, int]
+
+
+@dataclass(frozen=True, slots=True)
 class Record:
     """The history of one shard's data. A standby copies the primary site's record."""
 
@@ -107,6 +115,7 @@ class Record:
     """Set by a standby, whose data has writes that the primary has lost."""
     is_added: bool = False
     """The lineage began without slots, in a scale-out. A shard that has lost its data begins with slots."""
+    empty_start: EmptyStart | None = None
 
     def rank(self) -> tuple[int, int]:
         """Return a key that sorts newer claims to a slot last."""
@@ -129,6 +138,7 @@ class Report:
     """This shard has all data that it will get before `term` becomes active."""
     copy: Copy | None = None
     departure: Departure | None = None
+    empty_start: EmptyStart | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -191,7 +201,7 @@ class Membership:
 
 
 _NESTED: Final[dict[str, type]] = {
-    one.__name__: one for one in (Term, Origin, Record, Copy, Departure, Obstacle)
+    one.__name__: one for one in (Term, Origin, Record, Copy, Departure, EmptyStart, Obstacle)
 }
 _PLAIN: Final[dict[str, type]] = {"str": str, "int": int, "bool": bool}
 

@@ -95,7 +95,8 @@ class ReplicaStream:
         if carried_field(argv) == SITE_FIELD:
             # A primary that leaves the group erases its record.
             record = decode(Record, argv[1][len(SITE_FIELD) + 1 :])
-            if (orphaned := self.slots.orphaned_by(record)) and not self.slots.have_recipients_passed(record):
+            orphaned = 0 if self.slots.have_recipients_passed(record) else self.slots.orphaned_by(record)
+            if orphaned := orphaned | (self.slots.lost_at_primary() & ~record.slots):
                 self.site.report(Reason.WAITING_FOR_SHARD, waiting_for(orphaned))
                 self.is_held, self.awaited = True, record
                 return

@@ -358,6 +358,6 @@ class Sites(SitesHook):
             self._copy_facts = facts
             self._copy, self._copy_ms = containment.describe_copy(site), now_ms
         departure = removed_shards.own_departure(site)
-        return Report(
-            site.name, site.shard(), site.term, slots, rank, ready_for, is_drained, self._copy, departure
-        )
+        empty_start = record.empty_start if record is not None and has_claim else None
+        claim = (site.name, site.shard(), site.term, slots, rank)
+        return Report(*claim, ready_for, is_drained, self._copy, departure, empty_start)

@@ -6,6 +6,7 @@ every slot on a master that has its keys:
 - A master takes each slot in its record, unless another shard has a newer claim. It takes the slot under a
   new config epoch, as after a slot migration.
 - A master does not apply the loss of a slot, and the deletions after it, until another shard has the slot.
+  If that shard has restarted empty at the primary site, the master first saves a diverged file.
 """
 
 from __future__ import annotations
@@ -97,6 +98,16 @@ class SlotFollower:
             if report.rank > record.rank():
                 lost &= ~report.slots
         return lost
+
+    def lost_at_primary(self) -> int:
+        """Return this shard's slots that have moved to a shard of the primary which then lost its data."""
+        site, record, lost = self.site, self.site.record, 0
+        if record is None or site.term is None or record.term.group != site.term.group:
+            return 0
+        for _, report in self.directory.others():
+            if report.empty_start is not None and report.empty_start.rank > record.rank():
+                lost |= report.empty_start.slots
+        return lost & record.slots
 
     def have_returned(self, later: Record, answer: Answer) -> bool:
         """Return whether the slots that a record orphans are back, from a shard that has no keys any more.

@@ -43,7 +43,7 @@ from redoubt.sites import containment, removed_shards, sources
 from redoubt.sites import switchover_checks as checks
 from redoubt.sites.directory import Directory
 from redoubt.sites.downstream import Downstream
-from redoubt.sites.messages import Origin, Record, Term
+from redoubt.sites.messages import EmptyStart, Origin, Record, Term
 from redoubt.sites.probes import Probes
 from redoubt.sites.site import Site
 from redoubt.sites.slots import SlotFollower
@@ -285,6 +285,8 @@ class Transitions:
             lineage, site.shard(), term, term, myself.slots, myself.config_epoch, is_added=is_added
         )
         written = replace(written, origin=origin, inherited_ms=inherited_ms, inherited=inherited)
+        if record is None and not site.has_keys:
+            written = replace(written, empty_start=EmptyStart(written.slots, written.rank()))
         site.write(replace(written, awaited_site=awaited, departures=record.departures if record else ()))
         site.cluster.migrations.sweeper.add_foreign()
         if record is not None and record.term.primary != site.name:

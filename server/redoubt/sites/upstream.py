@@ -209,7 +209,7 @@ class Upstream(LinkOwner):
         self._call.begin(self._attempts)
 
     def _check_ended(self, call: Call, outcome: Answer | Problem) -> None:
-        """Stop waiting for a shard that the primary site has removed again.
+        """Stop waiting for a shard that the primary site has removed again, or that has lost its data.
 
         The held stream cannot tell that. A second connection asks, because the primary keeps the unread
         stream only for an open link.
@@ -219,8 +219,8 @@ class Upstream(LinkOwner):
             return
         self.state.close(call.link)
         awaited = None if self.stream is None else self.stream.awaited
-        if awaited is not None and self.slots.have_returned(awaited, outcome):
-            log.info("Site %s has removed a shard that this site never copied", self._source_site)
+        if awaited and (self.slots.have_returned(awaited, outcome) or self.slots.lost_at_primary()):
+            log.info("Site %s has removed or lost a shard that this site never copied", self._source_site)
             self._skips_stream, self._retry_ms = True, self.state.now_ms
             self._close()
             self._on_change()

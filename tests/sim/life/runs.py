@@ -121,6 +121,7 @@ STORIES: Final = (
     "scale, name-primary in=standby",
     "delay-sites, isolate on=master in=primary then=8s",
     "cut-site, flood in=primary, scale",
+    "cut-site in=primary then=4s, scale then=6s, kill on=master in=primary",
     "cut-site in=primary, force-promotion in=standby",
     "cut-site in=primary, force-promotion in=standby, kill",
     "cut-site in=primary scope=member, scale, cut-site in=primary, force-promotion in=standby",
