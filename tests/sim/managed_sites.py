@@ -114,9 +114,9 @@ class ManagedSite:
 class Pair:
     """The sites eu and us, or the first `count` sites of NAMES."""
 
-    def __init__(self, seed: int = 1, count: int = 2, **spec: Any) -> None:
+    def __init__(self, seed: int = 1, count: int = 2, world: World | None = None, **spec: Any) -> None:
         self.names = NAMES[:count]
-        self.world = World(seed)
+        self.world = world or World(seed)
         self.client = Client(self.world)
         self.spec = {"shards": 2, "replicasPerShard": 1, **spec}
         self.sites: dict[str, ManagedSite] = {}

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from random import Random
+
 import pytest
 
 from redoubt_operator.model import actions as do
 from redoubt_operator.model.names import ANNOTATION_FORCE_PROMOTION, ANNOTATION_REBALANCE, ANNOTATION_RESYNC
 from redoubt_operator.plan.core.completeness import data_gaps
 from tests.marks import SLOW_MODULE
+from tests.sim.life.volumes import UNKNOWN, SizedWorld
 from tests.sim.managed_sites import TAGS, ManagedSite, Pair
 
 pytestmark = SLOW_MODULE
@@ -63,6 +66,25 @@ def test_each_member_of_an_idle_standby_saves_its_full_sync():
         pair.world.kill(address)
     pair.run(10_000)
     assert sum(len(state.keyspaces[0]) for state in us.states().values()) == 2 * ALL
+
+
+def test_a_standby_without_room_for_a_second_snapshot_takes_over_only_after_an_expansion():
+    world = SizedWorld(1)
+    pair = Pair(world=world, shards=1, storage={"size": "1Gi"}, persistence={"mode": "rdb"})
+    eu = pair.add("eu")
+    pair.wait(eu.accepts_writes, "eu runs")
+    pair.client.ask(eu.masters()[0], "SET", "large", Random(1).randbytes(100_000))
+    world.size_of = lambda host: UNKNOWN if host.address in eu.states() else 150_000
+    us = pair.add("us")
+    eu.edit(primary="us")
+    pair.wait(lambda: us.keys() == 1, "us has the data")
+    us.edit(primary="us")
+    pair.run(6_000)
+    assert eu.write("first") == ALL
+    assert eu.condition("SwitchoverReady") == ("False", "WritesRefused")
+    world.size_of = lambda host: UNKNOWN
+    pair.wait_linked("us")
+    assert us.write("second") == ALL
 
 
 @pytest.mark.parametrize(

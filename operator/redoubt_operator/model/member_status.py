@@ -97,7 +97,7 @@ class MemberStatus:
     saving: bool = False  # A background save is running or scheduled.
     aof_pending: bool = False  # The AOF is enabled, but a restart would not load the dataset from it yet.
     aof_error: str = ""  # Why the last attempt to write that AOF failed.
-    rdb_pending: bool = False  # The first snapshots after a change of the persistence mode have not ended.
+    rdb_pending: bool = False  # The first snapshots of a new persistence mode or standby have not ended.
     rdb_error: str = ""  # Why those snapshots have failed, until a save succeeds.
     certificate: str = ""  # The fingerprint of the certificate that the server has loaded.
     dataset_bytes: int = 0  # In memory. A snapshot is usually smaller.

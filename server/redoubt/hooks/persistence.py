@@ -42,8 +42,12 @@ class PersistenceHook:
     def outdate_file(self) -> None:
         """Schedule a save if a restart would load the RDB file, which lacks a change other than a write."""
 
-    def try_new_mode(self) -> None:
-        """Let a member with save points save at once, so that a small volume fails during the change."""
+    def start_trial_saves(self) -> None:
+        """Let a member with save points save at once, so that a small volume fails during a change."""
+
+    def is_on_trial(self) -> bool:
+        """Return whether the saves of `start_trial_saves` have yet to succeed or fail."""
+        return False
 
     def save_status(self) -> list[tuple[str, str | int]]:
         """Return the fields of REDOUBT STATUS that show the progress of `save_soon`."""

@@ -191,6 +191,7 @@ class IncomingSync:
         site.state.log.synced_offset = -1
         site.state.log.full_sync_ended(True)
         site.state.persistence.outdate_file()
+        site.state.persistence.start_trial_saves()
         if removes_dump:  # Without save points, a later restart would load this outdated file.
             site.state.request(RemoveFile(f"{site.config.dir}/{site.config.dbfilename}"))
         log.info("Full sync from the primary site loaded %d keys", receiver.loader.keys_loaded)

@@ -31,6 +31,8 @@ def obstacle_to_serving(site: Site) -> Obstacle | None:
         return Obstacle("TooLittleMemory", f"the data exceeds maxmemory at site {site.name}")
     if refusal := write_refusal(state, GATE_REPLICA):
         return Obstacle("WritesRefused", f"site {site.name} would refuse writes ({refusal.split()[0]})")
+    if state.persistence.is_on_trial():
+        return Obstacle("NotCaughtUp", f"site {site.name} is still saving its first snapshots")
     return _silent_replica(site)
 
 

@@ -290,7 +290,7 @@ class AppendLog(AppendLogHook):
         self.files.save_manifest()
         if self._is_new_mode:
             self._is_new_mode = False
-            self.state.persistence.try_new_mode()
+            self.state.persistence.start_trial_saves()
         if self.state.config.appendonly != "yes":
             self.close(now_ms)  # BGREWRITEAOF with the AOF disabled
             self._stop()
@@ -309,7 +309,7 @@ class AppendLog(AppendLogHook):
             self._leave_files(self._covers_dump())
             self.close(self.state.now_ms)
             self._stop()
-            self.state.persistence.try_new_mode()
+            self.state.persistence.start_trial_saves()
         return ""
 
     def _covers_dump(self) -> bool:

@@ -68,7 +68,7 @@ class DumpFile(PersistenceHook):
         self.copied_bytes = 0
         self.keys_loaded = 0
         self.keys_expired_at_load = 0
-        self._trial_saves = 0  # The saves that remain to show that a member's new persistence mode works.
+        self._trial_saves = 0  # The saves that remain to show that the volume holds the snapshots.
         self._has_trial_failed = False  # One of those saves has failed, and none has succeeded since.
         self._has_save_points = bool(state.config.save)
         for name in ("save", "stop-writes-on-bgsave-error"):
@@ -79,7 +79,7 @@ class DumpFile(PersistenceHook):
         had_save_points, self._has_save_points = self._has_save_points, bool(config.save)
         # A new AOF begins the trial when it has its first file.
         if had_save_points != self._has_save_points and config.appendonly != "yes":
-            self.try_new_mode()
+            self.start_trial_saves()
         self.refresh_gate()
         return ""
 
@@ -180,22 +180,23 @@ class DumpFile(PersistenceHook):
         if self.state.config.save and self.state.config.appendonly != "yes":
             self.is_scheduled = True
 
-    def try_new_mode(self) -> None:
+    def start_trial_saves(self) -> None:
         if self.state.config.await_role:
-            self.set_save_error("")  # An error of the previous mode says nothing about this one.
+            self.set_save_error("")  # An error with the previous mode or dataset says nothing now.
             self._schedule_trial(TRIAL_SAVES)
+
+    def is_on_trial(self) -> bool:
+        return self._trial_saves > 0 and (self.is_scheduled or self.is_saving())
 
     def _schedule_trial(self, saves: int) -> None:
         self._trial_saves = saves if self.state.config.save else 0
         self.is_scheduled = self.is_scheduled or self._trial_saves > 0
 
     def save_status(self) -> list[tuple[str, str | int]]:
-        is_saving = self.is_scheduled or self.is_saving()
-        is_pending = self._trial_saves > 0 and is_saving
         return [
             ("saves", self.saves),
-            ("saving", int(is_saving)),
-            ("rdb-pending", int(is_pending)),
+            ("saving", int(self.is_scheduled or self.is_saving())),
+            ("rdb-pending", int(self.is_on_trial())),
             ("rdb-error", self.save_error if self._has_trial_failed else ""),
         ]
 
