@@ -68,17 +68,23 @@ def test_each_member_of_an_idle_standby_saves_its_full_sync():
     assert sum(len(state.keyspaces[0]) for state in us.states().values()) == 2 * ALL
 
 
-def test_a_standby_without_room_for_a_second_snapshot_takes_over_only_after_an_expansion():
+@pytest.mark.parametrize("fills_later", [False, True])
+def test_a_standby_without_room_for_another_snapshot_takes_over_only_after_an_expansion(fills_later):
     world = SizedWorld(1)
     pair = Pair(world=world, shards=1, storage={"size": "1Gi"}, persistence={"mode": "rdb"})
     eu = pair.add("eu")
     pair.wait(eu.accepts_writes, "eu runs")
     pair.client.ask(eu.masters()[0], "SET", "large", Random(1).randbytes(100_000))
-    world.size_of = lambda host: UNKNOWN if host.address in eu.states() else 150_000
     us = pair.add("us")
-    eu.edit(primary="us")
-    pair.wait(lambda: us.keys() == 1, "us has the data")
-    us.edit(primary="us")
+    if fills_later:
+        pair.wait_linked()
+        pair.run(2_000)
+        assert eu.condition("SwitchoverReady") == ("True", "Ready")
+    world.size_of = lambda host: UNKNOWN if host.address in eu.states() else 150_000
+    pair.run(8_000)
+    assert fills_later or eu.condition("SwitchoverReady") == ("False", "WritesRefused")
+    for site in (eu, us):
+        site.edit(primary="us")
     pair.run(6_000)
     assert eu.write("first") == ALL
     assert eu.condition("SwitchoverReady") == ("False", "WritesRefused")

@@ -80,6 +80,7 @@ class Sites(SitesHook):
         if self.site.config.site_primary != self._wanted:
             self._wanted, self.site.wanted_since_ms = self.site.config.site_primary, self.state.now_ms
             self.site.await_replicas()
+            checks.try_volume(self.site)
         self.site.refresh()
         self.clients.settle()
 

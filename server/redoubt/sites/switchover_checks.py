@@ -32,8 +32,19 @@ def obstacle_to_serving(site: Site) -> Obstacle | None:
     if refusal := write_refusal(state, GATE_REPLICA):
         return Obstacle("WritesRefused", f"site {site.name} would refuse writes ({refusal.split()[0]})")
     if state.persistence.is_on_trial():
-        return Obstacle("NotCaughtUp", f"site {site.name} is still saving its first snapshots")
+        return Obstacle("NotCaughtUp", f"site {site.name} is saving snapshots to test its volume")
     return _silent_replica(site)
+
+
+def try_volume(site: Site) -> None:
+    """Let a standby master that is asked to take over save first, unless its volume certainly has room.
+
+    A promoted master saves at once, and stops its writes if the volume has filled up since the last save.
+    """
+    state = site.state
+    is_asked = site.config.site_primary == site.name and site.is_master and state.replication.is_standby
+    if is_asked and 0 <= state.process.disk_free_bytes() < used_memory(state.keyspaces):
+        state.persistence.start_trial_saves()
 
 
 def obstacle_to_handover(site: Site, name: str, downstream: Downstream, probes: Probes) -> Obstacle | None:
