@@ -71,15 +71,19 @@ def needs_temporary_replica(spec: ClusterSpec, view: ClusterView, shard: Shard) 
     """Return whether a shard cannot replace a member without an additional replica."""
     if shard.master is None:
         return False
+    # A replica that is added during a pause of the update would be outdated too, and only use up the quota.
+    is_paused = view.fallback is not None and view.fallback.is_paused
+    is_updating = not is_paused or len(shard.staying) > spec.members_per_shard
     if shard.is_synchronous and spec.replicas_per_shard == spec.durability.replicas:
-        return any(_will_leave(view, one) for one in shard.staying)
-    return spec.replicas_per_shard == 0 and _will_leave(view, shard.master)
+        return any(_will_leave(view, one, is_updating) for one in shard.staying)
+    return spec.replicas_per_shard == 0 and _will_leave(view, shard.master, is_updating)
 
 
-def _will_leave(view: ClusterView, server: Server) -> bool:
+def _will_leave(view: ClusterView, server: Server, is_updating: bool) -> bool:
     """A drifted node still accepts Pods, so the additional replica only lets Karpenter begin its drain."""
     host = view.host(server)
-    return must_be_replaced(view, server) or (host is not None and host.is_drifted)
+    is_drained = is_on_cordoned_node(view, server) or (host is not None and host.is_drifted)
+    return is_drained or (is_updating and is_outdated(view, server))
 
 
 def _needs_every_volume(shard: Shard) -> bool:

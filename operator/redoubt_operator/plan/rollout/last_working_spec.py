@@ -119,9 +119,13 @@ def _is_idle(server: Server) -> bool:
 
 
 def _pause(view: ClusterView, failing: Mapping[str, str], now_s: float) -> Mapping[str, Any] | None:
-    """Return `status.pausedUpdate`. An expired pause remains, so that the next one is longer."""
+    """Return `status.pausedUpdate`. An expired pause remains, so that the next one is longer.
+
+    Any edit ends the pause, because it may remove the cause without a new revision, as fewer replicas do.
+    """
     before: Mapping[str, Any] | None = view.seen.status.get(PAUSE_FIELD)
-    if before is not None and before.get("revision") != view.revision:
+    is_edited = view.seen.status.get("observedGeneration") != view.seen.meta.generation
+    if before is not None and (is_edited or before.get("revision") != view.revision):
         before = None
     if before is not None and now_s < (seconds(before["retryAt"]) or 0.0):
         return before
