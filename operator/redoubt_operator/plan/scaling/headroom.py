@@ -61,13 +61,15 @@ def _volume_shortfall(spec: ClusterSpec, view: ClusterView, server: Server, comi
         return ""
     total = min(status.dataset_bytes + coming, limit_bytes(server) or status.dataset_bytes + coming)
     largest = max(one.status.dataset_bytes for one in view.servers if one.status is not None)
-    needed = total * (SNAPSHOTS_ON_VOLUME + (spec.persistence_mode is PersistenceMode.AOF))
-    # Some provisioners do not enforce the size of a claim.
-    if SHARE_MAX * total <= largest or needed <= max(capacity, status.disk_free_bytes):
+    files = SNAPSHOTS_ON_VOLUME + (spec.persistence_mode is PersistenceMode.AOF)
+    needed, room, free = total * files, capacity, status.disk_free_bytes
+    if free >= 0:  # Other files may fill the volume, and some provisioners do not enforce its size.
+        room = min(max(capacity, free), free + status.dataset_bytes * (files - 1 + status.saving))
+    if SHARE_MAX * total <= largest or needed <= room:
         return ""
     return (
         f"Pod {server.pod.name} would hold {_mib(total)}, whose files can take {_mib(needed)}, but "
-        f"its volume has {_mib(capacity)}."
+        f"its volume has room for {_mib(room)}."
     )
 
 

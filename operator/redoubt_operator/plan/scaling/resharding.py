@@ -33,12 +33,13 @@ from redoubt_operator.model.timestamps import rfc3339, seconds
 from redoubt_operator.plan.config.leaving_cache import why_too_full
 from redoubt_operator.plan.core.conditions import slots_served
 from redoubt_operator.plan.core.deletion_hints import unreachable_members_hint
-from redoubt_operator.plan.core.draft import SOON_S, WAITING_S, Blocker, Draft, target
+from redoubt_operator.plan.core.draft import SOON_S, UNHURRIED_S, WAITING_S, Blocker, Draft, target
 from redoubt_operator.plan.core.messages import counted, sentences
 from redoubt_operator.plan.core.origin import pending_request
 from redoubt_operator.plan.core.slot_ownership import covers, intersection, overlap, without
 from redoubt_operator.plan.core.view import ClusterView, Server, Shard
 from redoubt_operator.plan.members.member_count import is_outdated
+from redoubt_operator.plan.owned.volumes import is_undersized
 from redoubt_operator.plan.scaling.headroom import headroom_shortfall
 from redoubt_operator.plan.scaling.hot_slots import spread_hot_slots
 from redoubt_operator.plan.scaling.open_slots import open_slots
@@ -384,7 +385,10 @@ def _plan_moves(
             return _record_rebalance(view, journal, request, "Refused", full, draft, now_s)
         if not _needs_placement(view):
             return journal  # The autoscaler adds shards instead.
-        draft.block(_headroom_blocker(full))
+        # A larger volume may end the shortfall. An expansion that fails has its own blocker.
+        if not any(is_undersized(spec, view.shards[one.shard], one) for one in view.servers):
+            draft.block(_headroom_blocker(full))
+        draft.requeue(UNHURRIED_S)
         return journal
     keys = {one.slot: one.keys for one in stats}
     rows = tuple(

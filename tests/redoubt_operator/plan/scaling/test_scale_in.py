@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from redoubt_operator.model.actions import (
     DeleteClaim,
     DeletePod,
@@ -67,6 +69,31 @@ def test_lesson_05_scale_in_without_headroom_is_refused_with_numbers():
     world.edit(shards=4)
     world.converge()
     assert blockers(world) == {}
+
+
+@pytest.mark.parametrize(
+    ("size", "free_mib", "mode", "shards", "waits"),
+    [
+        ("64Mi", 54, "rdb", 1, False),
+        ("32Mi", 22, "rdb", 1, True),
+        ("64Mi", 20, "rdb", 1, True),  # Another file fills the volume.
+        ("32Mi", 900, "rdb", 1, False),  # The provisioner does not enforce the size.
+        ("50Mi", 30, "aof", 1, True),
+        ("12Mi", 12, "none", 1, False),
+        ("12Mi", 2, "rdb", 3, False),  # A scale-out relieves the volumes.
+    ],
+)
+def test_slots_move_only_to_a_volume_with_room_for_its_files(size, free_mib, mode, shards, waits):
+    world = running({"shards": 2, "storage": {"size": size}, "persistence": {"mode": mode}})
+    world.key_bytes = 100 * 1024  # 10 MiB a shard
+    for host in world.hosts.values():
+        host.server.dataset_bytes, host.server.disk_free_bytes = 10 * 2**20, free_mib * 2**20
+    world.edit(shards=shards)
+    until(
+        world,
+        lambda: "NoHeadroom" in blockers(world) or any(isinstance(one, MigrateSlots) for one in world.log),
+    )
+    assert ("NoHeadroom" in blockers(world)) is waits
 
 
 def test_a_migration_that_fails_after_the_data_has_grown_names_the_lack_of_headroom():
