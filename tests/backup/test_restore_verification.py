@@ -396,9 +396,11 @@ def test_a_restored_target_does_not_wait_for_its_next_save_point(points: str, sa
         assert ask(target, "KEYS", "*") == [b"key"] * saves
 
 
-@pytest.mark.parametrize("kind", sorted(SERVERS))
-def test_a_restore_fails_if_the_target_cannot_save_and_works_after_the_repair(kind: str) -> None:
-    with SERVERS[kind](*AT_ONCE, "--save", "3600 1") as target:
+@pytest.mark.parametrize(("kind", "has_aof"), [("redis", "no"), ("redoubt", "no"), ("redoubt", "yes")])
+def test_a_restore_fails_if_the_target_cannot_save_and_works_after_the_repair(
+    kind: str, has_aof: str
+) -> None:
+    with SERVERS[kind](*AT_ONCE, "--save", "3600 1", "--appendonly", has_aof) as target:
         (obstacle := Path(target.directory, "dump.rdb")).mkdir()
         with pytest.raises(TransferError, match="cannot save a snapshot") as raised:
             restore_into(target, MemoryPoint(strings(b"key")))
@@ -413,7 +415,6 @@ def test_a_restore_fails_if_the_target_cannot_save_and_works_after_the_repair(ki
     "command",
     [
         "CONFIG SET stop-writes-on-bgsave-error no",
-        "CONFIG SET appendonly yes",
         "ACL SETUSER default -bgsave",
         "ACL SETUSER default -config",
     ],

@@ -68,21 +68,21 @@ def test_each_member_of_an_idle_standby_saves_its_full_sync():
     assert sum(len(state.keyspaces[0]) for state in us.states().values()) == 2 * ALL
 
 
-@pytest.mark.parametrize("fills_later", [False, True])
-def test_a_standby_without_room_for_another_snapshot_takes_over_only_after_an_expansion(fills_later):
+@pytest.mark.parametrize("order", ["data, size, link", "data, link, size", "size, link, data"])
+def test_a_standby_without_room_for_another_snapshot_takes_over_only_after_an_expansion(order):
     world = SizedWorld(1)
     pair = Pair(world=world, shards=1, storage={"size": "1Gi"}, persistence={"mode": "rdb"})
     eu = pair.add("eu")
     pair.wait(eu.accepts_writes, "eu runs")
-    pair.client.ask(eu.masters()[0], "SET", "large", Random(1).randbytes(100_000))
-    us = pair.add("us")
-    if fills_later:
-        pair.wait_linked()
-        pair.run(2_000)
-        assert eu.condition("SwitchoverReady") == ("True", "Ready")
-    world.size_of = lambda host: UNKNOWN if host.address in eu.states() else 150_000
-    pair.run(8_000)
-    assert fills_later or eu.condition("SwitchoverReady") == ("False", "WritesRefused")
+    for step in order.split(", "):
+        if step == "data":
+            pair.client.ask(eu.masters()[0], "SET", "large", Random(1).randbytes(100_000))
+        elif step == "size":
+            world.size_of = lambda host: UNKNOWN if host.address in eu.states() else 150_000
+        else:
+            us = pair.add("us")
+        pair.run(8_000 if step == "link" else 500)
+    assert (eu.condition("SwitchoverReady")[1] == "WritesRefused") is order.endswith("link")
     for site in (eu, us):
         site.edit(primary="us")
     pair.run(6_000)

@@ -11,6 +11,7 @@ from typing import Final
 from redoubt.command_table.gates import GATE_REPLICA
 from redoubt.data.keyspace.memory import used_memory
 from redoubt.dispatch.write_probe import write_refusal
+from redoubt.persist.dump.file import TRIAL_SAVES
 from redoubt.sites.downstream import REPLICA_SILENT_MS, SWITCHOVER_LAG_MS_MAX, Downstream
 from redoubt.sites.messages import Obstacle
 from redoubt.sites.probes import TRIAL_INTERVAL_MS, Probes
@@ -39,11 +40,12 @@ def obstacle_to_serving(site: Site) -> Obstacle | None:
 def try_volume(site: Site) -> None:
     """Let a standby master that is asked to take over save first, unless its volume certainly has room.
 
-    A promoted master saves at once, and stops its writes if the volume has filled up since the last save.
+    A promoted master saves at once, and stops its writes if the volume or the data has changed too much
+    since the last save.
     """
     state = site.state
     is_asked = site.config.site_primary == site.name and site.is_master and state.replication.is_standby
-    if is_asked and 0 <= state.process.disk_free_bytes() < used_memory(state.keyspaces):
+    if is_asked and 0 <= state.process.disk_free_bytes() < TRIAL_SAVES * used_memory(state.keyspaces):
         state.persistence.start_trial_saves()
 
 

@@ -1,7 +1,7 @@
 """Make a target save the transferred data, for restores and cutovers.
 
-A master with an AOF logs each write. A master that has only save points may not save for an hour, and stops
-all writes if that save fails. Such a master therefore saves before the tool gives up the old copy.
+A master with save points may not save for an hour, and stops all writes if that save fails, even if it has an
+AOF too. Such a master therefore saves before the tool gives up the old copy.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ def trial_saves(target: TransferTarget) -> Iterator[None]:
     """
     nodes = [new_connection(master.node) for master in target.masters]
     try:
-        saving = [node for node in nodes if _has_only_save_points(node) and _stops_writes_on_error(node)]
+        saving = [node for node in nodes if _has_save_points(node) and _stops_writes_on_error(node)]
         yield from _until_saved(saving)  # A running save may lack part of the data.
         for _ in range(TRIAL_SAVES):
             for node in saving:
@@ -51,14 +51,13 @@ def save_soon(target: TransferTarget) -> None:
     """
     for node in (master.node for master in target.masters):
         with suppress(ClusterError):
-            if _has_only_save_points(node):
+            if _has_save_points(node) and info_fields(node, "persistence").get("aof_enabled") == "0":
                 node.execute("BGSAVE", "SCHEDULE")
 
 
-def _has_only_save_points(node: Node) -> bool:
+def _has_save_points(node: Node) -> bool:
     points = node.execute("CONFIG", "GET", "save")
-    has_points = isinstance(points, list) and any(points[1:])
-    return has_points and info_fields(node, "persistence").get("aof_enabled") == "0"
+    return isinstance(points, list) and any(points[1:])
 
 
 def _stops_writes_on_error(node: Node) -> bool:
@@ -70,11 +69,17 @@ def _stops_writes_on_error(node: Node) -> bool:
 def _until_saved(nodes: list[Node]) -> Iterator[None]:
     deadline_s = time.monotonic() + SAVE_S_MAX
     for node in nodes:
-        while info_fields(node, "persistence").get("rdb_bgsave_in_progress") == "1":
+        while _is_saving(node):
             if time.monotonic() > deadline_s:
                 text = f"{node.address} has not saved a snapshot within {SAVE_S_MAX:g} s. Check its disk"
                 raise TransferError(Reason.TARGET_UNAVAILABLE, text)
             yield
+
+
+def _is_saving(node: Node) -> bool:
+    """A server refuses BGSAVE during an AOF rewrite, so that counts too."""
+    info = info_fields(node, "persistence")
+    return "1" in (info.get("rdb_bgsave_in_progress"), info.get("aof_rewrite_in_progress"))
 
 
 def _check_last_save(node: Node) -> None:
@@ -82,5 +87,5 @@ def _check_last_save(node: Node) -> None:
         raise TransferError(
             Reason.TARGET_REFUSES,
             f"{node.address} cannot save a snapshot, and its log has the cause. Its disk needs room for two "
-            "snapshots of the data",
+            "snapshots of the data, beside any AOF",
         )
