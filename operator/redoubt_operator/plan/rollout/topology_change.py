@@ -23,7 +23,7 @@ from redoubt_operator.plan.rollout.databases import (
     with_databases_in_use,
     without_unsupported_databases,
 )
-from redoubt_operator.resource.shard_count import shards_recorded
+from redoubt_operator.resource.shard_count import shard_count, shards_recorded
 from redoubt_operator.resource.spec import ClusterSpec
 from redoubt_operator.resource.topology import Topology, runs_other_topology
 
@@ -51,6 +51,8 @@ def _next_step(spec: ClusterSpec, seen: Observation, claims: tuple[Claim, ...]) 
     holds = Topology(seen.status.get("topology", Topology.CLUSTER))
     if recorded is None:
         holds = Topology.CLUSTER if shards > 1 else spec.topology
+    elif not isinstance(seen.pods, Unknown):  # A new shard can take slots before the status counts it.
+        shards = shard_count(spec, recorded, seen.pods, claims, seen.meta.uid)
     if spec.topology is Topology.REPLICATED:
         if holds is spec.topology or shards == 1:
             return TopologyStep(spec)
