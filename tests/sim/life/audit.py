@@ -33,6 +33,8 @@ NOTICE_MS: Final = 13_000
 TRANSIT_MS: Final = 2_500
 # A replica that is 5 s behind is stale. The voters learn of an offset up to 2 s late.
 STALE_MS: Final = 8_000
+# With everysec, writes wait in memory for this long behind a slow fsync (docs/concepts/persistence.md).
+POSTPONED_MS: Final = 1_000
 DIVERGED: Final = "diverged-"
 
 
@@ -170,10 +172,10 @@ class Audit:
 
     def note_destruction(self) -> None:
         """Note the writes whose last copy a fault has just destroyed."""
-        if not self._may_destroy():
-            return
+        may_destroy_all = self._may_destroy()
         for journal in self.journals:
-            missing = [one for one in journal.acknowledged if one not in self._destroyed]
+            at_risk = journal.acknowledged if may_destroy_all else self._postponed(journal)
+            missing = [one for one in at_risk if one not in self._destroyed]
             for placed in self.cluster.pods_of(journal.shard):
                 history = self.history_of(placed.address, journal)
                 missing = [one for one in missing if not one.is_in(history)]
@@ -193,6 +195,16 @@ class Audit:
         if layout.persistence == "aof":
             return layout.durability != "fsync" and any(one.effect is Effect.MACHINE for one in causes)
         return any(one.effect in (Effect.PROCESS, Effect.MACHINE) for one in causes)
+
+    def _postponed(self, journal: Journal) -> list[Write]:
+        """Return the last second of each process that a fault has ended while a disk was slow."""
+        causes = self.disturbances.unsettled()
+        has_crash = any(one.effect is Effect.PROCESS for one in causes)
+        if self.cluster.layout.durability == "fsync" or not has_crash or not any(one.disk for one in causes):
+            return []
+        ends = {one: last for one, last in journal.last_by_process.items() if one in self._ended}
+        own = (one for one in journal.acknowledged if one.process in ends)
+        return [one for one in own if ends[one.process].acknowledged_ms - one.acknowledged_ms <= POSTPONED_MS]
 
     def _loadable_files(self) -> list[bytes]:
         """Return the files from which a member could still start. A running server overwrites its own."""
