@@ -20,7 +20,7 @@ from redoubt_operator.resource.spec import ClusterSpec
 from redoubt_operator.resource.storage import PersistenceMode
 
 MIB: Final = 1024 * 1024
-SNAPSHOTS_ON_VOLUME: Final = 2  # The last one, and the next while it is written. An AOF adds its base.
+SNAPSHOTS_ON_VOLUME: Final = 2  # The last one, and the next while it is written.
 
 Moves = Mapping[tuple[int, int], tuple[SlotRange, ...]]
 
@@ -61,14 +61,13 @@ def _volume_shortfall(spec: ClusterSpec, view: ClusterView, server: Server, comi
         return ""
     total = min(status.dataset_bytes + coming, limit_bytes(server) or status.dataset_bytes + coming)
     largest = max(one.status.dataset_bytes for one in view.servers if one.status is not None)
-    files = SNAPSHOTS_ON_VOLUME + (spec.persistence_mode is PersistenceMode.AOF)
-    needed, room, free = total * files, capacity, status.disk_free_bytes
-    if free >= 0:  # Other files may fill the volume, and some provisioners do not enforce its size.
-        room = min(max(capacity, free), free + status.dataset_bytes * (files - 1 + status.saving))
+    needed = SNAPSHOTS_ON_VOLUME * total + coming * (spec.persistence_mode is PersistenceMode.AOF)
+    # The current snapshot may be missing or small, so its space does not count. An older server reports none.
+    room = capacity if status.disk_free_bytes < 0 else status.disk_free_bytes
     if SHARE_MAX * total <= largest or needed <= room:
         return ""
     return (
-        f"Pod {server.pod.name} would hold {_mib(total)}, whose files can take {_mib(needed)}, but "
+        f"Pod {server.pod.name} would hold {_mib(total)}, whose new files can take {_mib(needed)}, but "
         f"its volume has room for {_mib(room)}."
     )
 

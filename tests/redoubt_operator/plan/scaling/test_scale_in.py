@@ -76,9 +76,9 @@ def test_lesson_05_scale_in_without_headroom_is_refused_with_numbers():
     [
         ("64Mi", 54, "rdb", 1, False),
         ("32Mi", 22, "rdb", 1, True),
-        ("64Mi", 20, "rdb", 1, True),  # Another file fills the volume.
+        ("64Mi", 35, "rdb", 1, True),  # Another file than a snapshot may take the rest.
         ("32Mi", 900, "rdb", 1, False),  # The provisioner does not enforce the size.
-        ("50Mi", 30, "aof", 1, True),
+        ("64Mi", 45, "aof", 1, True),
         ("12Mi", 12, "none", 1, False),
         ("12Mi", 2, "rdb", 3, False),  # A scale-out relieves the volumes.
     ],
