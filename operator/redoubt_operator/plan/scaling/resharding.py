@@ -206,12 +206,13 @@ def _start_moves(
         if move.state is MigrationState.WAITING and move.failures > FAILURES_TOLERATED:
             # The data may have grown since the plan was made.
             shortfall = headroom_shortfall(view, {(move.source, move.target): move.slots}, spec)
-            if (
-                shortfall
-                and not view.shards[move.source].is_leaving
-                and not view.shards[move.target].is_empty
-            ):
+            source, sink = view.shards[move.source], view.shards[move.target]
+            is_needed = source.is_leaving or sink.is_empty
+            if shortfall and not is_needed:
                 journal = _give_up(view, journal, move, shortfall, draft, now_s)
+                continue
+            # The journal holds up a rolling update, which may be the remedy. A new plan follows the update.
+            if is_needed and any(is_outdated(view, one) for one in (*source.staying, *sink.staying)):
                 continue
             draft.block(_headroom_blocker(shortfall) if shortfall else _failure_blocker(move))
         may_begin = (
