@@ -4,7 +4,7 @@ An address is a Service that belongs to a shard, so it outlives Pods, member nam
 operator never deletes an address, because an idle client may remember it for any time.
 
 1. A vacant address leads to the redirect port of other members.
-2. A new member takes a vacant address once its server replies. The Service then selects that member.
+2. A new member takes a vacant address once it can redirect clients. The Service then selects that member.
 3. After `Network.propagation_s`, every node forwards to the member, and the servers advertise the address.
 4. The address becomes vacant when the member is terminating and no longer a master.
 5. The next member waits for that server to exit, because clients reuse their connections to an address.
@@ -20,7 +20,7 @@ from dataclasses import asdict, dataclass, replace
 
 from redoubt_operator.model import names
 from redoubt_operator.model.certificate import Certificate
-from redoubt_operator.model.observation import Certificates, Manifest, Unknown
+from redoubt_operator.model.observation import Certificates, Manifest, Phase, Unknown
 from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Shard
 from redoubt_operator.plan.network.routing import has_failed
 from redoubt_operator.resource.directives import STABLE_ADDRESSES
@@ -121,7 +121,8 @@ def _pairs(view: ClusterView, shard: Shard, found: Mapping[int, Address]) -> Ite
         else:
             free.append(address)
     # Without a master, a redirection would lead nowhere, so the Service need not wait for the server.
-    new = [one for one in others.values() if one.is_staying and (one.status or shard.master is None)]
+    is_down = shard.master is None and not shard.is_empty
+    new = [one for one in others.values() if one.is_staying and (is_down or _can_redirect(view, one))]
     # A member that returns with its volume has its old node ID, which clients associate with its old address.
     for member in tuple(new):
         if former := next((one for one in free if one.holder.serial == member.serial), None):
@@ -133,6 +134,14 @@ def _pairs(view: ClusterView, shard: Shard, found: Mapping[int, Address]) -> Ite
     unused = (_vacant(view, shard.index, number, None) for number in itertools.count() if number not in found)
     free += itertools.islice(unused, max(0, len(new) - len(free) - draining))
     yield from zip(free, new, strict=False)
+
+
+def _can_redirect(view: ClusterView, member: Server) -> bool:
+    """Return whether a client that remembers the address would get MOVED, and not LOADING or CLUSTERDOWN."""
+    if member.status is None or member.status.phase is not Phase.ASSIGNED:
+        return False
+    masters = (shard.master for shard in view.shards if not shard.is_empty)
+    return all(member.knows(one.node_id) for one in masters if one is not None)
 
 
 def _is_out_of_service(view: ClusterView, shard: Shard, member: Server) -> bool:

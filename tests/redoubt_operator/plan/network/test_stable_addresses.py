@@ -10,7 +10,7 @@ import pytest
 from redoubt_operator.certificates.host_names import address_names
 from redoubt_operator.model import names
 from redoubt_operator.model.actions import CreatePod, Handover, MigrateSlots
-from redoubt_operator.model.observation import Observation, Unknown
+from redoubt_operator.model.observation import Observation, Phase, Unknown
 from tests.redoubt_operator.views import blockers
 from tests.redoubt_operator.world import SMALL, World, running
 
@@ -46,13 +46,22 @@ def assert_every_member_has_its_address(world: World) -> None:
         assert (selected(world, service), service["ports"][0]["targetPort"]) == ([name], 6379)
 
 
+def assert_serves_or_redirects(world: World, service: dict[str, Any]) -> None:
+    """Check that a Service leads somewhere, and not to a server that would answer with LOADING."""
+    hosts = [world.hosts[name] for name in selected(world, service)]
+    assert hosts
+    if service.get("publishNotReadyAddresses"):
+        assert [one.server and one.server.phase for one in hosts] == [Phase.ASSIGNED]
+
+
 def converge_under_clients(world: World) -> None:
     """Converge, and check after each reconcile what a client with any earlier slot map would find."""
     learned = set(advertised(world).values())
     for _ in range(200):
         actions = world.reconcile().actions
         learned |= set(advertised(world).values())
-        assert all(selected(world, services(world)[ip]) for ip in learned)
+        for ip in learned:
+            assert_serves_or_redirects(world, services(world)[ip])
         for action in actions:
             if isinstance(action, Handover | MigrateSlots):
                 assert action.to_node_id in advertised(world)
@@ -115,6 +124,38 @@ def test_the_addresses_of_a_removed_shard_redirect_until_the_shard_returns() -> 
         converge_under_clients(world)
         ports = sorted(one["ports"][0]["targetPort"] for one in services(world).values())
         assert ports == [6379] * (6 - vacant) + [6381] * vacant
+
+
+def test_a_member_takes_no_address_until_it_knows_every_master() -> None:
+    world = running(STABLE)
+    old = {one.pod.uid for one in world.hosts.values()}
+    stranger = world.master(1).server.node_id
+
+    def observe() -> Observation:
+        seen = World.observe(world)
+        members = tuple(
+            one
+            if one.pod_uid in old or isinstance(one.nodes, Unknown)
+            else replace(one, nodes=tuple(node for node in one.nodes if node.node_id != stranger))
+            for one in seen.members
+        )
+        return replace(seen, members=members)
+
+    world.observe = observe
+    world.delete(
+        next(
+            name
+            for name in world.hosts
+            if name.startswith("demo-0") and world.hosts[name] is not world.master(0)
+        )
+    )
+    for _ in range(30):
+        world.reconcile()
+        world.step()
+    (new,) = (one.server for one in world.hosts.values() if one.pod.uid not in old)
+    assert new.phase is Phase.ASSIGNED and new.node_id not in advertised(world)
+    del world.observe
+    converge_under_clients(world)
 
 
 def test_masters_wake_with_their_addresses() -> None:
