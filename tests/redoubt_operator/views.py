@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+from typing import Any
+
 from redoubt_operator.model.actions import Action, Plan
+from redoubt_operator.model.observation import Observation, Unknown
 from redoubt_operator.plan.planner import plan
 from redoubt_operator.resource.tls import Phase
 from tests.redoubt_operator.certificate_model import phase
@@ -49,3 +53,20 @@ def phases(world: World) -> set[Phase]:
 def sent(world: World) -> set[str]:
     """Return the digests with which the running servers log in to others."""
     return {host.server.sent for host in world.hosts.values() if host.server}
+
+
+def report(world: World, pods: Any, **fields: Any) -> None:
+    """Make these Pods report status fields that the model of the servers lacks."""
+
+    def observe() -> Observation:
+        seen = World.observe(world)
+        uids = {world.hosts[name].pod.uid for name in pods}
+        members = tuple(
+            one
+            if one.pod_uid not in uids or isinstance(one.status, Unknown)
+            else replace(one, status=replace(one.status, **fields))
+            for one in seen.members
+        )
+        return replace(seen, members=members)
+
+    world.observe = observe

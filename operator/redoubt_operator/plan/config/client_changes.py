@@ -4,11 +4,15 @@ CONFIG SET is not replicated and does not survive a restart. An application that
 startup, as Spring Session does, therefore loses the setting in the next failover.
 """
 
+from typing import Final
+
 from redoubt_operator.plan.core.view import ClusterView
 from redoubt_operator.resource.directives import watched_directives
 from redoubt_operator.resource.reserved_directives import RESERVED, WITHHELD
 from redoubt_operator.resource.spec import ClusterSpec
 from redoubt_operator.resource.tls import SET_BY_TLS
+
+SET_BY_RESTORE: Final = "maxmemory-overcommit-percent"  # A restore Pod sets it, and then resets it.
 
 
 def client_change_warnings(spec: ClusterSpec, view: ClusterView) -> list[str]:
@@ -23,5 +27,7 @@ def client_change_warnings(spec: ClusterSpec, view: ClusterView) -> list[str]:
     return [
         f"A client has changed {name} with CONFIG SET, which the next failover or restart undoes. "
         f"To keep the value, set spec.config.{name}."
-        for name in sorted(changed - {*watched_directives(spec), *RESERVED, *WITHHELD, *SET_BY_TLS})
+        for name in sorted(
+            changed - {*watched_directives(spec), *RESERVED, *WITHHELD, *SET_BY_TLS, SET_BY_RESTORE}
+        )
     ]

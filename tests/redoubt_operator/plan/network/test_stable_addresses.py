@@ -11,7 +11,7 @@ from redoubt_operator.certificates.host_names import address_names
 from redoubt_operator.model import names
 from redoubt_operator.model.actions import CreatePod, Handover, MigrateSlots
 from redoubt_operator.model.observation import Observation, Phase, Unknown
-from tests.redoubt_operator.views import blockers
+from tests.redoubt_operator.views import blockers, report
 from tests.redoubt_operator.world import SMALL, World, running
 
 STABLE = {"network": {"stableAddresses": True}}
@@ -69,23 +69,6 @@ def converge_under_clients(world: World) -> None:
             return assert_every_member_has_its_address(world)
         world.step()
     raise AssertionError(world.status["message"])
-
-
-def report(world: World, pods: Any, **fields: Any) -> None:
-    """Make these Pods report status fields that the model of the servers lacks."""
-
-    def observe() -> Observation:
-        seen = World.observe(world)
-        uids = {world.hosts[name].pod.uid for name in pods}
-        members = tuple(
-            one
-            if one.pod_uid not in uids or isinstance(one.status, Unknown)
-            else replace(one, status=replace(one.status, **fields))
-            for one in seen.members
-        )
-        return replace(seen, members=members)
-
-    world.observe = observe
 
 
 def test_without_the_field_there_are_no_addresses() -> None:
