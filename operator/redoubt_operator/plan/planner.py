@@ -75,7 +75,7 @@ from redoubt_operator.plan.members.membership import (
     report_unjoined,
 )
 from redoubt_operator.plan.members.pod_repair import repair_pods
-from redoubt_operator.plan.members.unused_claims import delete_unused_claims
+from redoubt_operator.plan.members.unused_claims import delete_claims_without_shard, delete_unused_claims
 from redoubt_operator.plan.members.volume_replacement import delete_replaced_volumes
 from redoubt_operator.plan.network.address_holders import assign_addresses
 from redoubt_operator.plan.network.external_access import advertise_external_addresses
@@ -247,6 +247,7 @@ def _run_rules(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: float)
     # Resharding.
     reshard(spec, view, draft, now_s)
     remove_empty_shards(spec, view, draft)
+    delete_claims_without_shard(view, draft)
     close_open_slots(spec, view, draft, now_s)
 
     # Initial data.

@@ -6,7 +6,7 @@ fails if Kubernetes binds the claim first.
 """
 
 from redoubt_operator.model.actions import DeleteClaim
-from redoubt_operator.model.observation import Claim
+from redoubt_operator.model.observation import Claim, Unknown
 from redoubt_operator.plan.core.draft import WAITING_S, Draft, pod_deletion
 from redoubt_operator.plan.core.view import ClusterView, Shard, matches_storage
 from redoubt_operator.resource import quantity
@@ -33,6 +33,16 @@ def delete_unused_claims(spec: ClusterSpec, view: ClusterView, shard: Shard, dra
                 because = f"Deleted Pod {server.pod.name}, whose PersistentVolumeClaim {why}."
                 draft.do(pod_deletion(server, because, grace_period_s=0), WAITING_S)
     return bool(unused)
+
+
+def delete_claims_without_shard(view: ClusterView, draft: Draft) -> None:
+    """Delete the blank claims of a scale-out that was reverted before their shard had a Pod."""
+    claims = () if isinstance(view.seen.claims, Unknown) else view.seen.claims
+    for one in claims:
+        is_beyond = one.shard is not None and one.shard >= len(view.shards)
+        if is_beyond and one.is_blank and one.request and not one.is_terminating:
+            because = f"Deleted PersistentVolumeClaim {one.name}, which was never bound and has no shard."
+            draft.do(DeleteClaim(one.name, one.uid, one.resource_version, because), WAITING_S)
 
 
 def _is_requested(spec: ClusterSpec, claim: Claim) -> bool:

@@ -52,24 +52,32 @@ def _memory_shortfall(spec: ClusterSpec, shard: Shard, server: Server, coming: i
 
 
 def _volume_shortfall(spec: ClusterSpec, view: ClusterView, server: Server, coming: int) -> str:
-    """A migration saves only one snapshot, so a volume without room for the next would fail much later.
-
-    A shard may always grow to about the size of the largest shard, because a scale-out relieves full volumes.
-    """
+    """A migration saves only one snapshot, so a volume without room for the next would fail much later."""
     status, capacity = server.status, capacity_bytes(view.shards[server.shard], server)
     if status is None or not capacity or not has_save_points(spec):
         return ""
     total = min(status.dataset_bytes + coming, limit_bytes(server) or status.dataset_bytes + coming)
-    largest = max(one.status.dataset_bytes for one in view.servers if one.status is not None)
     needed = SNAPSHOTS_ON_VOLUME * total + coming * (spec.persistence_mode is PersistenceMode.AOF)
     # The current snapshot may be missing or small, so its space does not count. An older server reports none.
     room = capacity if status.disk_free_bytes < 0 else status.disk_free_bytes
-    if SHARE_MAX * total <= largest or needed <= room:
+    if needed <= room or _is_relief(view, total, room + SNAPSHOTS_ON_VOLUME * status.dataset_bytes):
         return ""
     return (
         f"Pod {server.pod.name} would hold {_mib(total)}, whose new files can take {_mib(needed)}, but "
         f"its volume has room for {_mib(room)}."
     )
+
+
+def _is_relief(view: ClusterView, total: int, space: int) -> bool:
+    """Return whether a member will be no worse off than the others are, with `space` for its files.
+
+    A scale-out relieves full volumes, so it must not wait for more room than the current members have.
+    """
+    owners = (one.status for shard in view.shards if not shard.is_empty for one in shard.staying)
+    statuses = [one for one in owners if one is not None]
+    largest = max((one.dataset_bytes for one in statuses), default=0)
+    least_free = min((one.disk_free_bytes for one in statuses), default=0)
+    return SHARE_MAX * total <= largest and space >= SHARE_MAX * least_free
 
 
 def used_bytes(server: Server, shard: Shard) -> int:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from redoubt_operator.model.actions import (
@@ -94,6 +96,38 @@ def test_slots_move_only_to_a_volume_with_room_for_its_files(size, free_mib, mod
         lambda: "NoHeadroom" in blockers(world) or any(isinstance(one, MigrateSlots) for one in world.log),
     )
     assert ("NoHeadroom" in blockers(world)) is waits
+
+
+@pytest.mark.parametrize(("free_mib", "waits"), [(5, True), (11, False)])
+def test_a_scale_out_waits_for_a_new_volume_with_less_room_than_the_old_ones(free_mib, waits):
+    world = running({"shards": 2, "storage": {"size": "22Mi"}})
+    world.key_bytes = 100 * 1024  # 10 MiB a shard
+    for host in world.hosts.values():
+        host.server.dataset_bytes, host.server.disk_free_bytes = 10 * 2**20, 12 * 2**20
+
+    def is_decided():
+        for server in filter(None, (one.server for one in world.shard(2))):
+            server.disk_free_bytes = free_mib * 2**20
+        return "NoHeadroom" in blockers(world) or any(isinstance(one, MigrateSlots) for one in world.log)
+
+    world.edit(shards=3)
+    until(world, is_decided)
+    assert ("NoHeadroom" in blockers(world)) is waits
+
+
+@pytest.mark.parametrize("phase", ["Pending", "Bound"])
+def test_a_reverted_scale_out_deletes_only_claims_that_were_never_bound(phase):
+    world = running({"shards": 2, **VOLUME})
+    before = set(world.volumes)
+    world.api_refuses["Pod"] = "exceeded quota"
+    world.edit(shards=3)
+    until(world, lambda: set(world.volumes) != before)
+    for name in (added := set(world.volumes) - before):
+        claim, disk = world.volumes[name]
+        world.volumes[name] = (replace(claim, phase=phase, volume="pv" * (phase == "Bound")), disk)
+    world.edit(shards=2)
+    world.converge()
+    assert set(world.volumes) == (before if phase == "Pending" else before | added)
 
 
 def test_a_migration_that_fails_after_the_data_has_grown_names_the_lack_of_headroom():
