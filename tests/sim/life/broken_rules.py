@@ -306,6 +306,13 @@ CHANGE_RULES: Final = (
         seed=3_000_313,
     ),
     BrokenRule(
+        "a-hibernation-needs-no-room",
+        PLAN + "scaling/hibernation.py",
+        "or _would_wake_small(spec, view, draft, now_s)",
+        "",
+        seed=3_000_195,
+    ),
+    BrokenRule(
         "an-added-member-needs-no-room",
         PLAN + "rollout/rolling_update.py",
         "return needs_volume or _is",

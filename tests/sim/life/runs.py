@@ -154,6 +154,7 @@ LOWERED_STORIES: Final = (
     "set-replicas replicas=2 then=8s, revert",
     "revert",
 )
+HIBERNATION_SHARE: Final = 0.5  # Of the runs with these stories.
 LOWERED_WAITS_MS: Final = (300, 2_500, 8_000, 14_000, 14_000)
 # These seeds give every kind the same chance, so that the rare kinds also meet each other.
 UNIFORM_SHARE: Final = 0.2
@@ -298,6 +299,8 @@ def _draw_lowered_limit(random: Random, layout: Layout) -> list[Step]:
         for step in _tell(random, [parse_step(line) for line in story.split(", ")], layout):
             wait_ms = _vary(random, step.number("then", random.choice(LOWERED_WAITS_MS)))
             steps += [step.without("then"), *[Step("wait", {"for": wait_ms})] * bool(wait_ms)]
+    if layout.can_hibernate and random.random() < HIBERNATION_SHARE:
+        steps += [_draw_step(random, "hibernate", layout, False), Step("wait", {"for": 8_000})]
     return steps
 
 

@@ -44,6 +44,7 @@ class Verdicts:
         self._judged: set[tuple[str, int, str]] = set()
         self._obstructed_ms = -NEVER  # When the change last had a reason to fail.
         self._hibernating_ms = -NEVER  # When the spec last requested hibernation.
+        self._has_stopped_member = False  # In the current hibernation.
         self._kept_ms: dict[tuple[str, str], int] = {}  # When each Pod last had each diverged file.
         self._small_pods = SmallPods(cluster)
         self._quota_order = QuotaOrder(cluster)
@@ -85,6 +86,8 @@ class Verdicts:
         self._note_kept_files()
         if cluster.spec.hibernate:
             self._hibernating_ms = self.world.now_ms
+        else:
+            self._has_stopped_member = False
         # A small Pod keeps a fault unsettled, so only the faults that last count here.
         is_disturbed = any(one.effect is not Effect.PLANNED for one in self.disturbances.active())
         is_due = not is_disturbed and self.disturbances.is_operator_working()
@@ -164,7 +167,10 @@ class Verdicts:
 
     def _check_deletion(self, placed: Placed) -> None:
         cluster, shard = self.cluster, placed.pod.shard or 0
-        if self._may_hibernate() or shard >= cluster.shards:
+        if shard >= cluster.shards:
+            return
+        if self._may_hibernate():
+            self._check_hibernation(placed)
             return
         self._small_pods.check_deletion(placed)
         if not cluster.is_running(placed.address):
@@ -183,6 +189,18 @@ class Verdicts:
         """A paused leader can still act on a request that the spec has withdrawn meanwhile."""
         pauses = (one for one in self.faults() if one.step.name == "pause-leader")
         return self.cluster.spec.hibernate or any(one.began_ms <= self._hibernating_ms for one in pauses)
+
+    def _check_hibernation(self, placed: Placed) -> None:
+        """A hibernation gives up every member, so it must not begin if their successors are too small."""
+        cluster = self.cluster
+        is_first = cluster.spec.hibernate and not self._has_stopped_member
+        self._has_stopped_member = cluster.spec.hibernate
+        # Only a master shows the size of the data, and a delayed operator acts on an earlier decision.
+        is_calm = all(
+            one.effect in (Effect.PLANNED, Effect.HIBERNATION) for one in self.disturbances.active()
+        )
+        if is_first and is_calm and cluster.holds("SlotsCovered"):
+            self._small_pods.check_deletion(placed)
 
     def _is_roomy(self, placed: Placed) -> bool:
         claim, _ = self.cluster.kubernetes.volumes.get(placed.pod.claim, (None, None))

@@ -193,14 +193,21 @@ def may_add_member(spec: ClusterSpec, view: ClusterView, shard: Shard, draft: Dr
 
 
 def _is_replaceable(spec: ClusterSpec, view: ClusterView, member: Server, draft: Draft) -> bool:
-    """Return whether a member's successor would have the memory for the data. Otherwise say why not.
+    """Return whether a rolling update may delete a member. A spare member gets no successor."""
+    is_spare = len(view.shards[member.shard].staying) > spec.members_per_shard
+    return is_spare or has_large_successor(spec, view, member, draft, BlockerReason.ROLL_HALTED)
+
+
+def has_large_successor(
+    spec: ClusterSpec, view: ClusterView, member: Server, draft: Draft, reason: BlockerReason
+) -> bool:
+    """Return whether a member's successor would have the memory for the data. Otherwise block with `reason`.
 
     A master accepts only the writes that fit into its replicas, and a revert does not change a LimitRange.
     A successor that is too small would therefore stop the writes or crash, until a person acts.
     """
     shard, admission = view.shards[member.shard], view.seen.admission
-    is_spare = len(shard.staying) > spec.members_per_shard
-    if memory_limit_bytes(spec) is not None or is_spare:
+    if memory_limit_bytes(spec) is not None:
         return True
     # Keep the answer while it is needed. A plan that waits for a new one would not repeat a refused request,
     # and the next plan would take the refusal for ended.
@@ -212,7 +219,7 @@ def _is_replaceable(spec: ClusterSpec, view: ClusterView, member: Server, draft:
     elif flaw := memory_shortage(spec, shard, admission.memory_limit_bytes):
         evidence = f"Pod {member.pod.name} keeps running, because its replacement {flaw.phrase}"
         draft.block(
-            Blocker(BlockerReason.ROLL_HALTED, evidence, flaw.hint, member.shard, suspects=flaw.suspects)
+            Blocker(reason, evidence, flaw.hint, member.shard, needs_action=True, suspects=flaw.suspects)
         )
         draft.requeue(WAITING_S)
     else:

@@ -3,7 +3,8 @@
 Replicas stop first and each master stops last, so the master's final snapshot is the newest copy of its
 shard. The operator stops nothing that could lose data. It waits if storage or persistence is missing, a
 master cannot write, or a member is unreachable. It also waits for a member that is down, because a resumed
-shard has no master until the operator has seen every copy.
+shard has no master until the operator has seen every copy. A hibernation replaces all members at once, so
+it waits unless the new Pods would have the memory for the data.
 
 Resuming needs no rule. A resumed cluster is a cluster whose Pods are all missing, which
 members/member_count.py and failover/promotion.py repair.
@@ -19,12 +20,13 @@ from redoubt_operator.model.conditions import Hibernated, Ready, Reconciling
 from redoubt_operator.model.container_failures import NO_SPACE
 from redoubt_operator.model.timestamps import rfc3339
 from redoubt_operator.plan.config.live_config import Difference, refused_directives
-from redoubt_operator.plan.core.conditions import has_hibernation_begun, previous_condition
+from redoubt_operator.plan.core.conditions import age_s, has_hibernation_begun, previous_condition
 from redoubt_operator.plan.core.draft import UNHURRIED_S, WAITING_S, Blocker, Draft, pod_deletion
 from redoubt_operator.plan.core.messages import counted, named
 from redoubt_operator.plan.core.view import ClusterView, ServerState, Shard
 from redoubt_operator.plan.failover.unwritable_master import gets_room, has_snapshot_room
 from redoubt_operator.plan.members.volume_replacement import is_reloading_damaged_files
+from redoubt_operator.plan.rollout.rolling_update import has_large_successor
 from redoubt_operator.plan.sites.switchover import is_switchover_under_way
 from redoubt_operator.resource import directives
 from redoubt_operator.resource.spec import ClusterSpec
@@ -71,6 +73,7 @@ def should_hibernate(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: 
         or _awaits_proof(view, draft)
         or _awaits_repair(view, draft, now_s)
         or _lacks_room(spec, view, draft)
+        or _would_wake_small(spec, view, draft, now_s)
     )
 
 
@@ -132,6 +135,23 @@ def _lacks_room(spec: ClusterSpec, view: ClusterView, draft: Draft) -> bool:
     draft.block(Blocker(BlockerReason.CANNOT_HIBERNATE, evidence, hint, needs_action=not will_pass))
     draft.requeue(UNHURRIED_S)
     return True
+
+
+def _would_wake_small(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: float) -> bool:
+    """Return whether the Pods might not return with enough memory.
+
+    If a quota stops a resize halfway, a shard can outgrow the old limit, and the quota cannot admit the new
+    limit for every Pod.
+    """
+    reason = BlockerReason.CANNOT_HIBERNATE
+    if resizing := [one.pod.name for one in view.servers if one.pod.name in view.pods_resizable]:
+        evidence = f"{draft.hibernation_reason}, but the resize of {named('Pod', resizing)} has not finished."
+        hint = "The cluster hibernates when the resize has finished, or has been reverted."
+        since_s = now_s - age_s(view.seen, Reconciling.name, "True", now_s)
+        draft.block(Blocker(reason, evidence, hint, is_transient=True, since_s=since_s))
+        return True
+    masters = (one.master for one in view.shards if one.master is not None and not one.is_empty)
+    return not all(has_large_successor(spec, view, one, draft, reason) for one in masters)
 
 
 def _failing_volumes(shard: Shard, now_s: float) -> list[str]:

@@ -10,6 +10,7 @@ from redoubt_operator.model.observation import ApiRefusal, Unknown
 from redoubt_operator.resource.quantity import bytes_of
 from testbed.data_plane.model import Refusal
 from tests.redoubt_operator.judge import Judge, keys_of
+from tests.redoubt_operator.views import blockers
 
 BASE = {"shards": 1, "replicasPerShard": 2, "resources": {"limits": {"memory": "256Mi"}}}
 CHANGES = {"memory": {"resources": {"limits": {"memory": "384Mi"}}}, "replicas": {"replicasPerShard": 4}}
@@ -90,6 +91,23 @@ def test_deleted_pods_return_to_their_roles(change, deleted, is_reverted):
         world.edit(**BASE)
     world.run()
     assert world.master(0).pod.role_label == "master"
+    assert keys_of(world) == keys
+
+
+def test_a_hibernation_waits_for_a_resize_that_the_quota_has_stopped():
+    world = Limited(3 * 256 + 128)
+    keys = keys_of(world)
+    world.edit(**CHANGES["memory"])
+    world.run()
+    world.edit(hibernate=True)
+    world.run()
+    assert (len(world.hosts), world.condition("Stalled")) == (3, "True")
+    assert "resize" in blockers(world)["CannotHibernate"]
+    world.quota_bytes = 3 * 384 << 20
+    world.run()
+    assert world.condition("Hibernated") == "True"
+    world.edit(hibernate=False)
+    world.converge()
     assert keys_of(world) == keys
 
 
