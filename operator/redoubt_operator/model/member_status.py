@@ -64,6 +64,7 @@ class MemberStatus:
     uptime_ms: int = 0
     exports: int = 0  # The numbers of running slot migrations from and to this server.
     imports: int = 0
+    sweeping: bool = False  # This master is deleting the keys of slots that it has given away.
     cluster_ok: bool = True  # cluster_state. If false, the server replies with CLUSTERDOWN.
     needs: str = ""
     diverged: str = ""  # The newest diverged file. An older server reports no other.

@@ -309,6 +309,23 @@ def test_the_log_of_finished_moves_is_bounded() -> None:
     assert [row["name"] for row in migrations_at(client)] == [b"3" * 40, b"2" * 40]
 
 
+def test_status_reports_a_sweep_until_the_keys_are_gone() -> None:
+    stage = stage_of()
+    client = stage.connect()
+
+    def sweeping_and_keys() -> tuple[int, int]:
+        status = client.ask("REDOUBT", "STATUS")
+        fields = dict(zip(status[::2], status[1::2], strict=True))
+        return fields[b"sweeping"], fields[b"keys"]
+
+    for key in keys_in(FIRST, LAST, 8 * KEYS_PER_TICK):
+        stage.node.state.keyspaces[0].store(key, b"old")
+    stage.cluster.migrations.sweeper.add_foreign()
+    assert sweeping_and_keys()[0] == 1
+    stage.talk(1_000)
+    assert sweeping_and_keys() == (0, 0)
+
+
 def test_status_counts_running_imports() -> None:
     _, _, client = importing()
     status = client.ask("REDOUBT", "STATUS")

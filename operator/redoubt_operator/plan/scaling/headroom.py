@@ -94,12 +94,12 @@ def used_bytes(server: Server, shard: Shard) -> int:
 
 def limit_bytes(server: Server) -> int:
     """Return a member's maxmemory, or else its container limit, or else 0."""
-    if not isinstance(server.sample, Unknown) and server.sample.maxmemory_bytes:
-        return server.sample.maxmemory_bytes
-    if not isinstance(server.config, Unknown):
+    if not isinstance(server.config, Unknown):  # The last scrape may be from before a resize.
         text = server.config.get("maxmemory", "")
         if text.isdigit() and int(text):
             return int(text)
+    if not isinstance(server.sample, Unknown) and server.sample.maxmemory_bytes:
+        return server.sample.maxmemory_bytes
     return server.pod.memory_limit_bytes or 0
 
 

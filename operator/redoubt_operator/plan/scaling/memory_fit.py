@@ -94,12 +94,19 @@ def _objection(spec: ClusterSpec, view: ClusterView, fields: str) -> Blocker | N
     for shard in sorted(shrinking, key=lambda one: -sizes.get(one.index, 0)):
         needed_bytes = int(max(sizes.get(shard.index, 0), merged_bytes) / SHARE_MAX)
         if needed_bytes > room_bytes:
-            return _too_small(spec, shard, fields, needed_bytes)
+            blocker = _too_small(spec, shard, fields, needed_bytes)
+            return replace(blocker, needs_action=not _is_spreading(spec, view, len(shards)))
         if shard.index not in sizes and not _lacks_capacity(view, shard):
             evidence = f"The change of {fields} waits until shard {shard.index} reports the size of its data."
             hint = "The operator checks the change when a member of the shard has loaded its data."
             return Blocker(BlockerReason.MEMORY_TOO_SMALL, evidence, hint)
     return None
+
+
+def _is_spreading(spec: ClusterSpec, view: ClusterView, shards: int) -> bool:
+    """Return whether a scale-out may still make the shards smaller. One that fails has its own blocker."""
+    is_sweeping = any(one.status is not None and one.status.sweeping for one in view.servers)
+    return spec.shards > shards or (spec.shards == shards and (bool(view.journal.moves) or is_sweeping))
 
 
 def _is_shrinking(shard: Shard, size_bytes: int, room_bytes: float) -> bool:

@@ -44,7 +44,7 @@ def with_verdict(
 ) -> tuple[Condition, ...]:
     """Insert Stalled and Reconciling into all other conditions, of which Ready is the first."""
     ready, *others = conditions
-    stalled = _stalled(draft)
+    stalled = _stalled(view, draft)
     reconciling = _operation(spec, view, draft, differences, ready)
     if reconciling is None and stalled.status == FALSE:
         reconciling = _remaining_work(view, draft, others)
@@ -52,16 +52,19 @@ def with_verdict(
     return (ready, stalled, reconciling or _idle(spec, view, draft, differences), *others)
 
 
-def _stalled(draft: Draft) -> Condition:
+def _stalled(view: ClusterView, draft: Draft) -> Condition:
     # A rollback deletes the failed Pod, or ends the persistence, in a reconcile that still reports the fault.
-    changes = (one for one in draft.actions if isinstance(one, SetConfig))
+    changes = [one for one in draft.actions if isinstance(one, SetConfig)]
     relieved = {one.shard for one in changes if not WITHOUT_FILES.isdisjoint(one.directives)}
     repairing = {one.shard for one in draft.actions if isinstance(one, DeletePod)}
+    # The headroom is measured against the limits in force. A resize that fails has its own blocker.
+    is_resizing = bool(view.pods_resizable) or any("maxmemory" in dict(one.directives) for one in changes)
     lasting = (
         one
         for one in draft.blockers
         if one.reason.type.priority is not Priority.MEMBER or one.shard not in repairing
         if one.reason not in SAVE_FAILS or one.shard not in relieved
+        if one.reason is not BlockerReason.NO_HEADROOM or not is_resizing
     )
     stalling = next((one for one in lasting if one.is_stalling), None)
     if stalling is None:
@@ -124,6 +127,8 @@ def _remaining_work(view: ClusterView, draft: Draft, conditions: Sequence[Condit
         return None
     if _was_current(seen):
         return None
+    if draft.hibernation_reason and not draft.is_hibernating:
+        return Reconciling.CONFIG_CHANGES("Preparing to hibernate.")
     unapplied = [one for one in conditions if CONDITIONS[one.type].tracks_spec and one.status == FALSE]
     if unapplied and not deferred_work(view, draft):
         return Reconciling.CONFIG_CHANGES(unapplied[0].message)

@@ -125,6 +125,7 @@ def status_pairs(cluster: Cluster, now_ms: int) -> list[tuple[str, str | int]]:
         ("may-be-stale", int(master is not None and may_be_stale(cluster.state, master))),
         ("exports", cluster.migrations.active_exports()),
         ("imports", cluster.migrations.active_imports()),
+        ("sweeping", int(cluster.migrations.sweeper.is_busy())),
         ("cluster-ok", int(cluster.availability.is_ok)),
         *_write_status(cluster.state),
         ("certificate", cluster.state.process.certificate_fingerprint()),
