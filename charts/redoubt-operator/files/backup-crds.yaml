@@ -400,6 +400,9 @@ spec:
                 type: boolean
                 description: Whether the cluster had an unacknowledged data loss during the backup. Retention
                   keeps the newest backup without this mark.
+              dataLostAt:
+                type: string
+                description: Time of the latest such loss. Retention also keeps one backup for each time.
               podDeleted:
                 type: boolean
                 description: Whether the operator has deleted the backup Pod, which is the final step.

@@ -20,6 +20,7 @@ from redoubt_operator.kubectl.operations import Outcome, Refused
 from redoubt_operator.kubectl.restore_time import check_time, time_field
 from redoubt_operator.model.names import API_VERSION, KIND
 from redoubt_operator.plan.backup.backups import AFTER_LOSS
+from redoubt_operator.plan.backup.retention import loss_of
 from redoubt_operator.plan.core.conditions import ADOPTED
 from redoubt_operator.plan.core.jobs import Phase
 from redoubt_operator.plan.scaling.autoscaling import autoscaled_fields
@@ -119,11 +120,11 @@ def _select_backup(found: list[Json], cluster: str, name: str | None, *, has_arc
         listing = f"`kubectl redoubt backups {cluster}` lists the backups"
         raise Refused(f"there is no {which} of {cluster}. {listing}.{hint}")
     whole.sort(key=lambda one: str(one["status"].get("createdAt", "")), reverse=True)
-    intact = [one["metadata"]["name"] for one in whole if not one["status"].get("dataLost")]
-    if whole[0]["status"].get("dataLost") and intact:
+    earlier = [one["metadata"]["name"] for one in whole if loss_of(one) != loss_of(whole[0])]
+    if whole[0]["status"].get("dataLost") and earlier:
         raise Refused(
             f"the newest backup of {cluster}, {whole[0]['metadata']['name']}, was taken after a data loss. "
-            f"The last backup from before the loss is {intact[0]}. Choose a backup with --backup"
+            f"The last backup from before the loss is {earlier[0]}. Choose a backup with --backup"
         )
     return whole[0]
 

@@ -119,6 +119,17 @@ def test_a_backup_from_after_a_loss_is_restored_only_by_name(
     assert ended.status == 0 and "Warning: night-1: The cluster had an unacknowledged" in ended.errors
 
 
+def test_the_last_backup_before_a_second_loss_is_named_although_it_has_the_mark(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    api = api_with(**OLD)
+    for name, day in (("night-0", 1), ("night-1", 2)):
+        status = api.objects[f"{API}/redoubtbackups/{name}"]["status"]
+        status |= {"dataLost": True, "dataLostAt": f"2026-01-0{day}T00:00:00Z"}
+    ended = command(api, tmp_path, capsys, "restore", "cache", "again")
+    assert ended.status == 1 and "The last backup from before the loss is night-0." in ended.errors
+
+
 def test_a_restore_never_writes_over_data(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     ended = command(api_with(**OLD), tmp_path, capsys, "restore", "cache", "cache")
     assert ended.status == 1

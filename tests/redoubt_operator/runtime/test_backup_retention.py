@@ -10,6 +10,7 @@ from hypothesis import strategies as st
 
 from redoubt_operator.act.events import Recorder
 from redoubt_operator.model import names
+from redoubt_operator.model.timestamps import rfc3339
 from redoubt_operator.runtime.backup_controller import BackupController
 from redoubt_operator.telemetry.metrics import Metrics
 from tests.effort import effort
@@ -35,6 +36,9 @@ class Shop:
         self.generation = 0
         self.uid = "cache"
         self.last_before_deletion: set[str] = set()
+        self.last_before_loss: set[str] = set()  # Of each loss since the last backup with all data.
+        self.losses: list[str] = []  # The messages of the unacknowledged losses.
+        self.loss_count = 0
         spec = {"schedule": "0 3 * * *", "suspend": True, "keepLast": keep_last, "backup": BACKUP}
         api.put(f"{SHOP}/redoubtbackupschedules/nightly", {"kind": names.SCHEDULE_KIND, "spec": spec})
         running = {"name": names.CONTAINER, "state": {"running": {}}}
@@ -77,6 +81,9 @@ class Shop:
             await self.run_pods()
 
     async def lose(self) -> None:
+        self.loss_count += 1
+        self.losses = [*self.losses * self.is_lost, f"{rfc3339(60.0 * self.loss_count)}: A shard is lost."]
+        self.last_before_loss |= {*list(self.store)[-1:]}
         self.is_lost = True
         self._publish()
 
@@ -93,6 +100,7 @@ class Shop:
         """Delete the cluster with its volumes, and create it empty."""
         self.generation, self.is_lost = self.generation + 1, False
         self.last_before_deletion |= {*[name for name, is_intact in self.store.items() if is_intact][-1:]}
+        self.last_before_deletion |= {*self.last_before_loss, *list(self.store)[-1:]}
         self.restores.pop("cache", None)
         self.uid = f"cache-{self.generation}"
         self._publish()
@@ -118,6 +126,7 @@ class Shop:
             self.store = {name: one for name, one in self.store.items() if name not in expired}
             assert any(self.store.values()) or not intact, "the last backup from before a loss is gone"
             assert self.last_before_deletion.isdisjoint(expired), "an empty cluster displaced its predecessor"
+            assert self.last_before_loss.isdisjoint(expired), "the last backup before a further loss is gone"
             assert needed.isdisjoint(expired), "a backup was deleted during its restore"
             return {"deleted": expired}
         assert "--replaces" not in words
@@ -125,6 +134,8 @@ class Shop:
             return {"reason": "SourceForbids", "message": "another cluster"}
         assert self.restores.get("cache", ("", "Complete"))[1] == "Complete", "an unfinished restore"
         self.store[words[words.index("--name") + 1]] = not self.is_lost
+        if not self.is_lost:
+            self.last_before_loss.clear()
         return {"keys": 1, "shards": 1}
 
     def _needed(self) -> set[str]:
@@ -145,6 +156,7 @@ class Shop:
     def _publish(self) -> None:
         for name in {"cache", *self.restores}:
             lost = {"type": "DataLost", "status": str(self.is_lost and name == "cache")}
+            lost["message"] = " ".join(self.losses)
             spec: dict[str, Any] = {}
             uid = self.uid if name == "cache" else name
             status = {"slots": 16384, "identity": {"uid": uid}, "conditions": [lost]}
@@ -168,6 +180,8 @@ STEPS = (
 @example(1, ["reapply", "back_up", "reapply", "back_up"])
 @example(1, ["restore_beside", "back_up"])
 @example(1, ["fire", "reconcile", "lose", "back_up", "back_up"])
+@example(1, ["lose", "back_up", "acknowledge", "lose", "back_up"])
+@example(1, ["lose", "back_up", "lose", "back_up", "reapply", "back_up"])
 def test_retention_keeps_the_backups_that_a_recovery_needs(keep_last: int, steps: list[str]) -> None:
     async def play() -> None:
         api = FakeApi()

@@ -21,7 +21,7 @@ from redoubt_operator.model.names import LABEL_SCHEDULE
 from redoubt_operator.model.observation import JobPod, Manifest
 from redoubt_operator.model.timers import RETURN_S
 from redoubt_operator.model.timestamps import rfc3339, seconds
-from redoubt_operator.plan.core.completeness import Gap, GapReason, has_loss
+from redoubt_operator.plan.core.completeness import Gap, GapReason
 from redoubt_operator.plan.core.jobs import (
     BACKOFF_FIRST_S,
     BACKOFF_MAX_S,
@@ -54,7 +54,7 @@ REPORT_FIELDS: Final = {
     "verifiedKeys": "verifiedKeys",
 }
 """Maps each key of the Pod's report to its status field."""
-KEPT_FIELDS: Final = (*REPORT_FIELDS.values(), "location", "deleted", "dataLost", "clusterUID")
+KEPT_FIELDS: Final = (*REPORT_FIELDS.values(), "location", "deleted", "dataLost", "dataLostAt", "clusterUID")
 AFTER_LOSS: Final = "The cluster had an unacknowledged data loss, so the backup may lack data."
 
 
@@ -76,6 +76,11 @@ class Source:
         """Why no backup can start now, or ""."""
         waits = [one.message for one in self.gaps if one.reason is not GapReason.DATA_LOST]
         return self.missing or " ".join(waits)
+
+    @property
+    def loss(self) -> Gap | None:
+        """The cluster's unacknowledged data loss."""
+        return next((one for one in self.gaps if one.reason is GapReason.DATA_LOST), None)
 
 
 @dataclass(frozen=True, slots=True)
@@ -133,8 +138,8 @@ def next_step(
     after, pod_action = advance_job(journal, work, source.obstacle, now_s)
     found = dict(work.report) if work is not None and after.phase is Phase.COMPLETE else {}
     # The snapshots start at an unknown moment of the job, so a loss that is reported at any time counts.
-    is_marked = after.phase in (Phase.RUNNING, Phase.COMPLETE) and has_loss(source.gaps)
-    status = _status(resource, after, spec, found, now_s, is_marked=is_marked)
+    loss = source.loss if after.phase in (Phase.RUNNING, Phase.COMPLETE) else None
+    status = _status(resource, after, spec, found, now_s, loss=loss)
     if after.phase is Phase.RUNNING and progress:
         status["progress"] = dict(progress)
     create = None
@@ -235,7 +240,7 @@ def _status(
     report: Mapping[str, Any],
     now_s: float,
     *,
-    is_marked: bool = False,
+    loss: Gap | None = None,
 ) -> dict[str, Any]:
     before = resource.get("status") or {}
     kept = {name: before[name] for name in KEPT_FIELDS if name in before}
@@ -249,8 +254,8 @@ def _status(
     status |= {field: report[name] for name, field in REPORT_FIELDS.items() if name in report}
     if report.get("deleted"):  # The backup Pods of older releases delete the expired backups themselves.
         status["deleted"] = report["deleted"]
-    if is_marked:
-        status["dataLost"] = True
+    if loss is not None:
+        status |= {"dataLost": True, "dataLostAt": loss.at}
     if journal.phase is Phase.COMPLETE:
         status["message"] = (
             f"Backed up {counted(status.get('keys', 0), 'key')} from "

@@ -4,7 +4,7 @@ The old copy goes last. The backup controller asks only after a new backup is co
 is final, and a separate Pod then deletes the expired backups from the store.
 """
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from redoubt_operator.model.observation import Manifest
 from redoubt_operator.model.timestamps import seconds
@@ -26,9 +26,7 @@ def expired_backups(
 ) -> tuple[str, ...]:
     """Return the names of the backups beyond `keepLast` and `keepFor`, except the `needed` ones.
 
-    The newest backup of complete data never expires. A cluster that is deleted and created again may be empty
-    without having lost anything, so that rule holds for each UID. If the schedule was edited, its backups of
-    another cluster or in another store never expire either.
+    If the schedule was edited, its backups of another cluster or in another store never expire.
     """
     done = sorted(
         (
@@ -40,9 +38,7 @@ def expired_backups(
         reverse=True,
     )
     intact = [one for one in done if not one["status"].get("dataLost")]
-    # The newest backup of a UID comes last, and wins. Older releases recorded no UID.
-    by_cluster = {uid: one for one in reversed(intact) if (uid := one["status"].get("clusterUID"))}
-    protected = [*intact[:1], *by_cluster.values()]
+    protected = [*intact[:1], *_last_before_losses(done)]  # Older releases recorded no UID.
     keep_s = duration.seconds_of(spec.keep_for) if spec.keep_for is not None else 0
     old = [
         str(one["metadata"]["name"])
@@ -50,6 +46,26 @@ def expired_backups(
         if now_s - created_s(one) > (keep_s or 0) and one not in protected
     ]
     return tuple(sorted(name for name in old if name not in needed))
+
+
+def _last_before_losses(newest_first: Iterable[Manifest]) -> Iterator[Manifest]:
+    """Yield the newest backup of complete data, and the last backup before each further loss since then.
+
+    A cluster that is deleted and created again may be empty without having lost anything, so the rule holds
+    for each UID.
+    """
+    seen: set[tuple[str, str | None]] = set()
+    for one in newest_first:
+        uid, loss = one["status"].get("clusterUID"), loss_of(one)
+        if uid and seen.isdisjoint({(uid, None), (uid, loss)}):
+            seen.add((uid, loss))
+            yield one
+
+
+def loss_of(backup: Manifest) -> str | None:
+    """Return the time of the loss that marks a backup, or None if the backup has all data."""
+    status = backup["status"]
+    return str(status.get("dataLostAt", "")) if status.get("dataLost") else None
 
 
 def needed_backups(clusters: Iterable[Manifest]) -> frozenset[str]:

@@ -5,16 +5,19 @@ promotions and cutovers. The answer comes from the status, so it outlives the op
 planner passes the previous status, and all other callers pass the status of the RedoubtCluster.
 """
 
+import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import Any
+from typing import Any, Final
 
 from redoubt_operator.model.conditions import DataLost
 from redoubt_operator.model.slots import SLOTS
 from redoubt_operator.plan.core.jobs import Phase, read_job_status
 from redoubt_operator.resource.backup import Bootstrap
 from redoubt_operator.resource.spec import ClusterSpec
+
+LOSS_TIME: Final = re.compile(r"(\d{4}-\d\d-\d\dT[\d:]{8}Z): ")
 
 
 class GapReason(StrEnum):
@@ -32,6 +35,7 @@ class Gap:
 
     reason: GapReason
     message: str
+    at: str = ""  # The time of the latest loss.
 
 
 def data_gaps(spec: ClusterSpec, status: Mapping[str, Any], slots: int | None = None) -> tuple[Gap, ...]:
@@ -56,6 +60,16 @@ def has_loss(gaps: Iterable[Gap]) -> bool:
     return any(one.reason is GapReason.DATA_LOST for one in gaps)
 
 
+def latest_loss_at(condition: Mapping[str, Any]) -> str:
+    """Return the time of the latest loss that a true DataLost condition reports.
+
+    A further loss does not change `lastTransitionTime`, so only the message has its time.
+    """
+    return max(
+        [str(condition.get("lastTransitionTime", "")), *LOSS_TIME.findall(str(condition.get("message")))]
+    )
+
+
 def _bootstrap_gap(spec: ClusterSpec, status: Mapping[str, Any]) -> Gap | None:
     phase = read_job_status(status.get("restore") or {}).phase
     if spec.bootstrap is None or spec.bootstrap == Bootstrap() or phase is Phase.COMPLETE:
@@ -74,6 +88,8 @@ def _slots_gap(held: int) -> Gap | None:
 
 def _loss_gap(status: Mapping[str, Any]) -> Gap | None:
     conditions = status.get("conditions") or ()
-    if not any(one.get("type") == DataLost.name and one.get("status") == "True" for one in conditions):
+    lost = [one for one in conditions if one.get("type") == DataLost.name and one.get("status") == "True"]
+    if not lost:
         return None
-    return Gap(GapReason.DATA_LOST, "The cluster has an unacknowledged data loss (condition DataLost).")
+    message = "The cluster has an unacknowledged data loss (condition DataLost)."
+    return Gap(GapReason.DATA_LOST, message, latest_loss_at(lost[0]))

@@ -4,7 +4,6 @@ Ready says whether clients can use the cluster, and each other condition covers 
 Stalled and Reconciling.
 """
 
-import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Final
@@ -22,6 +21,7 @@ from redoubt_operator.model.conditions import (
 from redoubt_operator.model.observation import Unknown
 from redoubt_operator.model.timestamps import rfc3339, seconds
 from redoubt_operator.plan.config.live_config import Difference
+from redoubt_operator.plan.core.completeness import latest_loss_at
 from redoubt_operator.plan.core.conditions import (
     ADOPTED,
     ANNOTATION_ACKNOWLEDGE_LOSS,
@@ -47,7 +47,6 @@ from redoubt_operator.plan.status.search_status import search_ready
 from redoubt_operator.resource.spec import ClusterSpec
 
 DIFFERENCES_MAX: Final = 10  # In ConfigApplied. A longer list would hide the first entries.
-LOSS_TIME: Final = re.compile(r"(\d{4}-\d\d-\d\dT[\d:]{8}Z): ")
 LOSSES_LENGTH_MAX: Final = 4000  # Of the earlier losses in DataLost. The Events have each loss.
 ENDPOINTS_LATE: Final = "EndpointsNotReady"
 CONVERGING: Final = frozenset({"ClusterDownSeen", "MembersMeeting", "PodsNotReady", ENDPOINTS_LATE})
@@ -233,9 +232,7 @@ def _data_lost(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: float)
             )
             return DataLost.LOST_AT_THIS_SITE(sentences(*messages, *losses, elsewhere))
         return DataLost.NO_COPY_LEFT(sentences(*messages, *losses))
-    # A further loss does not change `lastTransitionTime`, so only the message has its time.
-    times = [str(before.get("lastTransitionTime")), *LOSS_TIME.findall(str(before.get("message")))]
-    if was_lost and not all(_is_acknowledged(view, one) for one in times):
+    if was_lost and not _is_acknowledged(view, latest_loss_at(before)):
         return DataLost.relay("True", str(before.get("reason")), str(before.get("message")))
     return DataLost.NO_LOSS("No data loss has been detected.")
 

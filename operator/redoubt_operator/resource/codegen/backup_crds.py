@@ -179,6 +179,9 @@ def _backup_status() -> Schema:
                     "the newest backup without this mark."
                 ),
             },
+            "dataLostAt": text(
+                "Time of the latest such loss. Retention also keeps one backup for each time."
+            ),
             "podDeleted": {
                 "type": "boolean",
                 "description": ("Whether the operator has deleted the backup Pod, which is the final step."),
