@@ -28,7 +28,7 @@ from redoubt_operator.model.conditions import CONDITIONS
 from redoubt_operator.model.slot_migrations import MigrationState
 from redoubt_operator.model.timestamps import seconds
 from redoubt_operator.plan.failover.switchover import ACCEPTED
-from redoubt_operator.plan.scaling.hibernation import HIBERNATED
+from redoubt_operator.plan.rollout.hibernation import HIBERNATED
 
 EVENTS_SHOWN: Final = 5  # The newest Events. The `events` subcommand shows all.
 LEADING_CONDITIONS: Final = frozenset({"Ready", "Reconciling", "Stalled", "Paused"})

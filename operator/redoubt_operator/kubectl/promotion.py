@@ -20,7 +20,7 @@ from redoubt_operator.kubectl.staleness import operator_warning
 from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.names import ACCEPT_STALE, ANNOTATION_FORCE_PROMOTION, ANNOTATION_RESYNC
 from redoubt_operator.plan.core.messages import sentences
-from redoubt_operator.plan.scaling.hibernation import HIBERNATED, HIBERNATING
+from redoubt_operator.plan.rollout.hibernation import HIBERNATED, HIBERNATING
 
 CONTINUES_EMPTY: Final = "Warning: this site continues without the lost data that a standby site still has."
 RESYNC_STANDBYS: Final = (

@@ -3,7 +3,7 @@
 Read planner.py first. It calls every rule in order of priority. A package imports only the rows below it:
 
     status                     conditions, the shard table and Events
-    backup, scaling, rollout   backups and restores, resharding and autoscaling, rolling updates
+    backup, scaling, rollout   backups and restores, resharding and autoscaling, updates and hibernation
     members, tls               Pods and cluster membership, certificates and TLS phases
     auth, config               passwords and ACL users, server directives
     durability                 synchronous replication

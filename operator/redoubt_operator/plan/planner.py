@@ -89,6 +89,7 @@ from redoubt_operator.plan.owned.name_conflicts import report_name_conflicts
 from redoubt_operator.plan.owned.object_metadata import reconcile_object_metadata
 from redoubt_operator.plan.owned.volumes import reconcile_volumes
 from redoubt_operator.plan.placement.member_moves import move_members, with_member_move
+from redoubt_operator.plan.rollout.hibernation import hibernate, should_hibernate
 from redoubt_operator.plan.rollout.in_place_resize import resize_pods_in_place
 from redoubt_operator.plan.rollout.last_working_spec import (
     WORKING_FIELD,
@@ -115,7 +116,6 @@ from redoubt_operator.plan.rollout.surge_capacity import handle_surge_capacity, 
 from redoubt_operator.plan.rollout.topology_change import next_topology_step
 from redoubt_operator.plan.rollout.unformed_shards import update_unformed_shard
 from redoubt_operator.plan.scaling.autoscaling import autoscale, with_autoscaled_size
-from redoubt_operator.plan.scaling.hibernation import hibernate, should_hibernate
 from redoubt_operator.plan.scaling.memory_fit import with_enough_memory
 from redoubt_operator.plan.scaling.open_slots import close_open_slots
 from redoubt_operator.plan.scaling.resharding import reshard

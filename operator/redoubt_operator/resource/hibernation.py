@@ -1,6 +1,6 @@
 """`spec.hibernationSchedule`: cron schedules for hibernating and resuming.
 
-plan/scaling/hibernation.py applies these settings.
+plan/rollout/hibernation.py applies these settings.
 """
 
 from dataclasses import dataclass, field

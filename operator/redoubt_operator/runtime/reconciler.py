@@ -50,7 +50,7 @@ from redoubt_operator.plan.backup.archive import archive_lag
 from redoubt_operator.plan.core.draft import WAITING_S
 from redoubt_operator.plan.core.messages import named
 from redoubt_operator.plan.planner import plan
-from redoubt_operator.plan.scaling.hibernation import HIBERNATED, HIBERNATING
+from redoubt_operator.plan.rollout.hibernation import HIBERNATED, HIBERNATING
 from redoubt_operator.plan.status.shard_table import conditions_held, shards_served
 from redoubt_operator.resource.spec import ClusterSpec, InvalidSpec
 from redoubt_operator.resource.spec_in_effect import SpecOrigin, spec_in_effect

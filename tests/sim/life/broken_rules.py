@@ -307,7 +307,7 @@ CHANGE_RULES: Final = (
     ),
     BrokenRule(
         "a-hibernation-needs-no-room",
-        PLAN + "scaling/hibernation.py",
+        PLAN + "rollout/hibernation.py",
         "or _would_wake_small(spec, view, draft, now_s)",
         "",
         seed=3_000_195,

@@ -25,7 +25,7 @@ from redoubt_operator.kubectl.selftest.temporary_spec import DEFAULT_SPEC
 from redoubt_operator.model import names
 from redoubt_operator.plan.core.jobs import Phase
 from redoubt_operator.plan.core.messages import counted
-from redoubt_operator.plan.scaling.hibernation import HIBERNATED
+from redoubt_operator.plan.rollout.hibernation import HIBERNATED
 from redoubt_operator.resource.storage import PersistenceMode
 
 LOG_LINES: Final = 20  # The client adds at most one error line per second after a result.

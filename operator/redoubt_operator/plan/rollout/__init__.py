@@ -1,1 +1,1 @@
-"""Planned changes to running members, such as updates and node drains. Read rolling_update.py first."""
+"""Planned changes to members, such as updates, drains and hibernation. Read rolling_update.py first."""

@@ -1,1 +1,1 @@
-"""Changes to the size of a cluster: resharding, autoscaling and hibernation. Read resharding.py first."""
+"""Changes to the size of a cluster: resharding and autoscaling. Read resharding.py first."""

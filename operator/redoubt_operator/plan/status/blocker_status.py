@@ -13,7 +13,7 @@ from redoubt_operator.model.timers import RETURN_S
 from redoubt_operator.plan.core.conditions import slots_covered, unavailable_s
 from redoubt_operator.plan.core.draft import Blocker, Draft
 from redoubt_operator.plan.core.view import ClusterView
-from redoubt_operator.plan.scaling.hibernation import HIBERNATED, HIBERNATING, WAKING
+from redoubt_operator.plan.rollout.hibernation import HIBERNATED, HIBERNATING, WAKING
 
 BLOCKERS_MAX: Final = 20
 

@@ -45,16 +45,16 @@ from redoubt_operator.plan.owned.name_conflicts import primary_service_note
 from redoubt_operator.plan.owned.volumes import provisioned_size
 from redoubt_operator.plan.placement.fault_tolerance import fault_tolerant
 from redoubt_operator.plan.placement.member_moves import describe_member_moves
-from redoubt_operator.plan.rollout.maintenance import describe_maintenance, maintenance_warnings
-from redoubt_operator.plan.rollout.passing_refusals import REMOVAL_FIELD, last_pod_removal
-from redoubt_operator.plan.rollout.surge import describe_surge
-from redoubt_operator.plan.rollout.surge_capacity import surge_note
-from redoubt_operator.plan.scaling.hibernation import (
+from redoubt_operator.plan.rollout.hibernation import (
     HIBERNATED,
     HIBERNATING,
     WAKING,
     with_hibernation_conditions,
 )
+from redoubt_operator.plan.rollout.maintenance import describe_maintenance, maintenance_warnings
+from redoubt_operator.plan.rollout.passing_refusals import REMOVAL_FIELD, last_pod_removal
+from redoubt_operator.plan.rollout.surge import describe_surge
+from redoubt_operator.plan.rollout.surge_capacity import surge_note
 from redoubt_operator.plan.sites.report import describe_sites, site_conditions, site_events
 from redoubt_operator.plan.status.blocker_status import (
     blocker_row,

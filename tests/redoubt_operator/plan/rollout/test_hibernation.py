@@ -9,7 +9,7 @@ import pytest
 
 from redoubt_operator.model.actions import DeletePod
 from redoubt_operator.plan.planner import IDLE_S, plan
-from redoubt_operator.plan.scaling.hibernation import LAST_SNAPSHOT_S
+from redoubt_operator.plan.rollout.hibernation import LAST_SNAPSHOT_S
 from redoubt_operator.plan.status.shard_table import shards_served
 from redoubt_operator.resource.spec import InvalidSpec, read_spec
 from tests.redoubt_operator.views import blockers, kinds, message
