@@ -123,9 +123,7 @@ def status_pairs(cluster: Cluster, now_ms: int) -> list[tuple[str, str | int]]:
         ("stale", int(master is not None and is_stale(cluster.state, master, replication.offset))),
         ("required-offsets", _required_offsets(cluster)),
         ("may-be-stale", int(master is not None and may_be_stale(cluster.state, master))),
-        ("exports", cluster.migrations.active_exports()),
-        ("imports", cluster.migrations.active_imports()),
-        ("sweeping", int(cluster.migrations.sweeper.is_busy())),
+        *_migration_status(cluster),
         ("cluster-ok", int(cluster.availability.is_ok)),
         *_write_status(cluster.state),
         ("certificate", cluster.state.process.certificate_fingerprint()),
@@ -151,6 +149,14 @@ def status_pairs(cluster: Cluster, now_ms: int) -> list[tuple[str, str | int]]:
 def _required_offsets(cluster: Cluster) -> str:
     failed = [node for node in cluster.topology.masters() if node.is_suspected]
     return ",".join([f"{node.node_id}:{required_offset(cluster.state, node)}" for node in failed])
+
+
+def _migration_status(cluster: Cluster) -> list[tuple[str, str | int]]:
+    return [
+        ("exports", cluster.migrations.active_exports()),
+        ("imports", cluster.migrations.active_imports()),
+        ("sweeping", int(cluster.migrations.sweeper.is_busy())),
+    ]
 
 
 def _database_status(state: ServerState) -> list[tuple[str, str | int]]:
