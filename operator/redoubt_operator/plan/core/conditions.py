@@ -7,11 +7,13 @@ condition keeps that time while its status stays the same. The status package co
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
-from redoubt_operator.model.condition_type import Condition
+from redoubt_operator.model.condition_type import FALSE, Condition
 from redoubt_operator.model.conditions import (
     Hibernated,
     Ready,
+    Reconciling,
     SlotsCovered,
+    Stalled,
 )
 from redoubt_operator.model.observation import Observation
 from redoubt_operator.model.slots import SLOTS
@@ -45,6 +47,14 @@ def has_hibernation_begun(seen: Observation) -> bool:
     """Return whether the previous status says that the members are stopping, or have stopped."""
     reason = previous_condition(seen, Hibernated.name).get("reason")
     return reason in (Hibernated.HIBERNATING.name, Hibernated.HIBERNATED.name)
+
+
+def was_current(seen: Observation) -> bool:
+    """Return whether the previous status was Current for this generation (status/verdict.py)."""
+    before = (previous_condition(seen, one.name) for one in (Stalled, Reconciling))
+    return all(
+        one.get("status") == FALSE and one.get("observedGeneration") == seen.meta.generation for one in before
+    )
 
 
 def previous_condition(seen: Observation, type_: str) -> Mapping[str, Any]:

@@ -16,6 +16,7 @@ from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.container_failures import BACK_OFF, lacked_memory
 from redoubt_operator.model.observation import Admission, Unknown
 from redoubt_operator.plan.config.member_memory import room_bytes
+from redoubt_operator.plan.core.conditions import was_current
 from redoubt_operator.plan.core.draft import SOON_S, UNHURRIED_S, WAITING_S, Blocker, Draft
 from redoubt_operator.plan.core.view import ClusterView, Server, Shard
 from redoubt_operator.plan.failover.candidates import (
@@ -36,6 +37,7 @@ from redoubt_operator.plan.rollout.member_proof import (
     overflow,
 )
 from redoubt_operator.plan.rollout.rolling_update import replacement_of
+from redoubt_operator.plan.sites.group import is_standby
 from redoubt_operator.resource.maxmemory import memory_limit_bytes
 from redoubt_operator.resource.spec import ClusterSpec
 
@@ -110,9 +112,13 @@ def report_small_members(spec: ClusterSpec, view: ClusterView, draft: Draft) -> 
     """Report a member that lacks memory and stays, unless a halted update already explains the cause."""
     if any(one.reason is BlockerReason.ROLL_HALTED for one in draft.blockers):
         return
+    # A single large write can also outgrow the limit in the spec, so only a new generation is judged by it.
+    is_new = not was_current(view.seen) and not is_standby(spec, view)
     for one in view.servers:
         stays = one.is_staying and one.pod.revision == view.revision
         flaw = memory_flaw(spec, view, one) or overflow(spec, view, one)
+        if is_new and one.pod.memory_limit_bytes == memory_limit_bytes(spec):
+            flaw = flaw or outgrown(spec, view.shards[one.shard], one)
         if stays and flaw and one.pod.name not in view.pods_undersized and not is_surplus(spec, view, one):
             evidence = f"Pod {one.pod.name} {flaw.phrase}"
             draft.block(Blocker(BlockerReason.MEMBER_TOO_SMALL, evidence, flaw.hint, one.shard))

@@ -18,10 +18,9 @@ from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.condition_type import FALSE, TRUE, Condition
 from redoubt_operator.model.conditions import CONDITIONS, Paused, Reconciling, Stalled
 from redoubt_operator.model.lanes import OPTIONAL_WRITES
-from redoubt_operator.model.observation import Observation
 from redoubt_operator.model.slot_migrations import progress
 from redoubt_operator.plan.config.live_config import Difference
-from redoubt_operator.plan.core.conditions import INVALID_SPEC, previous_condition
+from redoubt_operator.plan.core.conditions import INVALID_SPEC, previous_condition, was_current
 from redoubt_operator.plan.core.draft import Draft
 from redoubt_operator.plan.core.messages import counted, named, sentences
 from redoubt_operator.plan.core.view import ClusterView
@@ -125,7 +124,7 @@ def _remaining_work(view: ClusterView, draft: Draft, conditions: Sequence[Condit
         if is_edited or before.get("reason") == Reconciling.PAUSED.name:
             return Reconciling.PAUSED("The spec has changed, and takes effect when reconciliation resumes.")
         return None
-    if _was_current(seen):
+    if was_current(seen):
         return None
     if draft.hibernation_reason and not draft.is_hibernating:
         return Reconciling.CONFIG_CHANGES("Preparing to hibernate.")
@@ -141,14 +140,6 @@ def _remaining_work(view: ClusterView, draft: Draft, conditions: Sequence[Condit
     if not all(isinstance(one, (RecordEvent, RaiseLease, *OPTIONAL_WRITES)) for one in draft.actions):
         return Reconciling.CONFIG_CHANGES("Applying the spec.")
     return None
-
-
-def _was_current(seen: Observation) -> bool:
-    """Return whether the previous status was Current for this generation."""
-    before = (previous_condition(seen, one.name) for one in (Stalled, Reconciling))
-    return all(
-        one.get("status") == FALSE and one.get("observedGeneration") == seen.meta.generation for one in before
-    )
 
 
 def _idle(
