@@ -15,7 +15,8 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from redoubt_operator.kube.errors import ApiError
-from redoubt_operator.model.actions import Action
+from redoubt_operator.model.actions import Action, CreatePod
+from redoubt_operator.model.names import ANNOTATION_REVISION
 from redoubt_operator.model.observation import ApiRefusal, ClusterMeta
 from redoubt_operator.plan.owned.api_errors import SECOND_BUDGET
 
@@ -56,7 +57,9 @@ class RefusalBackoff:
         before = self._held.pop(key, None)
         is_again = before is not None and before.request == _request(action)
         pause_s = min(before.pause_s * 2.0, PAUSE_MAX_S) if before and is_again else PAUSE_FIRST_S
-        refusal = ApiRefusal(subject, error.api_message, action.shard)
+        metadata = action.manifest["metadata"] if isinstance(action, CreatePod) else {}
+        revision = (metadata.get("annotations") or {}).get(ANNOTATION_REVISION, "")
+        refusal = ApiRefusal(subject, error.api_message, action.shard, revision)
         if len(self._held) >= HELD_MAX:
             self._held.clear()
         self._held[key] = _Held(_request(action), refusal, pause_s, time.monotonic() + pause_s)

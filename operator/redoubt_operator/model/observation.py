@@ -412,6 +412,7 @@ class ApiRefusal:
     subject: str  # "Pod cache-0-1"
     text: str
     shard: int | None
+    revision: str = ""  # Of a Pod whose creation was refused.
 
 
 @dataclass(frozen=True, slots=True)

@@ -151,10 +151,10 @@ def plan(
     if isinstance(spec, InvalidSpec):
         invalid = build_invalid_status(spec, seen, now_s)
         return _with_status(Draft(requeue_after_s=IDLE_S), seen, invalid, IDLE_S)
-    seen = without_earlier_refusals(seen)
+    spec, origin, too_small = with_enough_memory(spec, origin, without_earlier_refusals(seen))
+    seen = without_earlier_refusals(seen, origin.text)
     if isinstance(seen.pods, Unknown) or isinstance(seen.claims, Unknown):
         return Plan((), None, WAITING_S)
-    spec, origin, too_small = with_enough_memory(spec, origin, seen, seen.pods, seen.claims)
     step = next_topology_step(spec, seen, seen.claims)
     spec = without_sites_of_original(step.spec, seen)
     user_spec, spec = spec, with_autoscaled_size(spec, seen)

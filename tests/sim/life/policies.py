@@ -95,7 +95,8 @@ class Policed(Kubernetes):
         if self.is_full():
             usage = f"requested: pods=1, used: pods={len(self.pods)}, limited: pods={self.pods_max}"
             text = f'pods "{name}" is forbidden: exceeded quota: team, {usage}'
-            raise Refused(ApiRefusal(f"Pod {name}", text, shard))
+            revision = manifest["metadata"]["annotations"][names.ANNOTATION_REVISION]
+            raise Refused(ApiRefusal(f"Pod {name}", text, shard, revision))
         if name not in self.pods:
             self.releases[name] = int(manifest["metadata"]["labels"].get("release", 0))
             self.sets_limit[name] = pod_of(manifest, 0, 0.0).memory_limit_bytes is not None

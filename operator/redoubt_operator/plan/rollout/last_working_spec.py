@@ -39,7 +39,8 @@ PAUSE_S_MAX: Final = 600.0
 
 def last_working_spec(user_spec: ClusterSpec, effective: ClusterSpec, view: ClusterView, text: str) -> str:
     """Return `status.lastWorkingSpec`, or "" outside an update. `text` is the spec in effect as JSON."""
-    if _has_worked(view) and all(_is_updated(view, one) for one in view.servers):
+    has_pods = all(shard.servers for shard in view.shards if shard.was_formed and not shard.is_empty)
+    if has_pods and _has_worked(view) and all(_is_updated(view, one) for one in view.servers):
         return ""
     recorded: str = view.seen.status.get(WORKING_FIELD, "")
     previous: str = view.seen.status.get(STATUS_FIELD, "")
@@ -61,14 +62,11 @@ def with_fallback(
     if earlier is None:
         return view
     # An older server may be unable to replicate from a newer master, or to load the files of a newer server.
+    can_read_files = replace(earlier, resources=effective.resources) == effective or not _has_worked(view)
     shards = frozenset(
         shard.index
         for shard in view.shards
-        if (
-            not _is_updated(view, shard.master)
-            if shard.master
-            else shard.was_formed and not _has_worked(view)
-        )
+        if (not _is_updated(view, shard.master) if shard.master else shard.was_formed and can_read_files)
     )
     failing = {one.pod.name: why for one in view.servers if (why := _failure(view, one, now_s))}
     fallback = Fallback(earlier, _revision(earlier, effective, view), frozenset(failing), shards)
@@ -137,6 +135,7 @@ def _pause(view: ClusterView, failing: Mapping[str, str], now_s: float) -> Mappi
         for one in view.seen.api_refusals
         if one.subject.startswith(("Pod ", "PersistentVolumeClaim ")) and one.subject not in existing
         if one.shard is not None and view.fallback_for(one.shard)
+        if one.revision in ("", view.revision)  # The earlier template may be the one that was refused.
     ]
     if not causes:
         return before

@@ -14,13 +14,18 @@ from redoubt_operator.model.observation import ApiRefusal, Observation, Pod
 from redoubt_operator.model.timestamps import rfc3339, seconds
 from redoubt_operator.plan.core.view import ClusterView
 from redoubt_operator.plan.rollout.surge_capacity import QUOTA_EXCEEDED, QUOTA_WAIT_S
+from redoubt_operator.resource.spec_in_effect import STATUS_FIELD
 
 REMOVAL_FIELD: Final = "lastPodRemovedAt"
 
 
-def without_earlier_refusals(seen: Observation) -> Observation:
-    """Forget the refusals once the spec has changed. A request that is still wrong is refused again."""
+def without_earlier_refusals(seen: Observation, text: str = "") -> Observation:
+    """Forget the refusals once the spec has changed. A request that is still wrong is refused again.
+
+    `text` is the spec in effect, which also changes when a withheld reduction of memory is released.
+    """
     is_edited = seen.status.get("observedGeneration") != seen.meta.generation
+    is_edited |= text not in ("", seen.status.get(STATUS_FIELD, text))
     return replace(seen, api_refusals=()) if is_edited and seen.api_refusals else seen
 
 

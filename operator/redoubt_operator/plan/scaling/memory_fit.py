@@ -13,7 +13,7 @@ from dataclasses import replace
 from typing import Final
 
 from redoubt_operator.model.blockers import BlockerReason
-from redoubt_operator.model.observation import Claim, Observation, Pod
+from redoubt_operator.model.observation import Observation, Unknown
 from redoubt_operator.plan.config import member_memory
 from redoubt_operator.plan.config.member_memory import (
     SHARE_MAX,
@@ -51,12 +51,12 @@ LIMIT_BYTES_MIN: Final = PROCESS_BYTES + BUFFERS_BYTES
 
 
 def with_enough_memory(
-    spec: ClusterSpec, origin: SpecOrigin, seen: Observation, pods: tuple[Pod, ...], claims: tuple[Claim, ...]
+    spec: ClusterSpec, origin: SpecOrigin, seen: Observation
 ) -> tuple[ClusterSpec, SpecOrigin, Blocker | None]:
     """Return the spec to run with its origin, and the blocker if that spec has the previous memory fields."""
     previous = seen.status.get(STATUS_FIELD, "")
     earlier = None if origin.text in ("", previous) else stored_spec(previous)
-    if earlier is None:
+    if earlier is None or isinstance(seen.pods, Unknown) or isinstance(seen.claims, Unknown):
         return spec, origin, None
     wanted = with_autoscaled_size(spec, seen)
     if _room_bytes(wanted) >= _room_bytes(with_autoscaled_size(earlier, seen)):
@@ -66,7 +66,7 @@ def with_enough_memory(
     for path in MEMORY_FIELDS:
         held = with_field_of(before, held, path)
     fields = ", ".join(map(field_name, changed_paths(held, asked)))
-    blocker = _objection(wanted, build_view(wanted, seen, pods, claims), fields)
+    blocker = _objection(wanted, build_view(wanted, seen, seen.pods, seen.claims), fields)
     if blocker is None:
         return spec, origin, None
     if (mixed := stored_spec(spec_text(held))) is None:  # Another new value contradicts the memory fields.

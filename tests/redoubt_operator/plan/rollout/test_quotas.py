@@ -6,6 +6,7 @@ import pytest
 
 from redoubt_operator.model.actions import CreatePod, Handover, ResizePod
 from redoubt_operator.model.member_status import Phase, Role
+from redoubt_operator.model.names import ANNOTATION_REVISION
 from redoubt_operator.model.observation import ApiRefusal, Unknown
 from redoubt_operator.resource.quantity import bytes_of
 from testbed.data_plane.model import Refusal
@@ -19,9 +20,9 @@ CHANGES = {"memory": {"resources": {"limits": {"memory": "384Mi"}}}, "replicas":
 class Limited(Judge):
     """A world with a quota on memory limits, whose claims are bound when their first Pod exists."""
 
-    def __init__(self, quota_mib):
+    def __init__(self, quota_mib, **fields):
         self.quota_bytes, self.admitted, self.data_mib = quota_mib << 20, {}, 1
-        super().__init__({**BASE, "storage": {"size": "1Gi"}})
+        super().__init__({**BASE, "storage": {"size": "1Gi"}, **fields})
         self.converge()
         self.write(100)
         self.converge()
@@ -35,15 +36,16 @@ class Limited(Judge):
     def _ask_api(self, action):
         if isinstance(action, CreatePod):
             name, resources = action.manifest["metadata"]["name"], action.manifest["spec"]["containers"][0]
-            self._admit(name, resources["resources"])
+            revision = action.manifest["metadata"]["annotations"][ANNOTATION_REVISION]
+            self._admit(name, resources.get("resources", {}), action.shard, revision)
         elif isinstance(action, ResizePod):
-            self._admit(action.pod, action.resources)
+            self._admit(action.pod, action.resources, action.shard)
 
-    def _admit(self, name, resources):
-        limit = bytes_of(resources["limits"]["memory"])
+    def _admit(self, name, resources, shard, revision=""):
+        limit = bytes_of(resources.get("limits", {}).get("memory", "1Ti"))  # A quota refuses unlimited Pods.
         others = sum(self.admitted[host.pod.name] for host in self.hosts.values() if host.pod.name != name)
         if others + limit > self.quota_bytes:
-            self.api_refusals.append(ApiRefusal(f"Pod {name}", "exceeded quota", 0))
+            self.api_refusals.append(ApiRefusal(f"Pod {name}", "exceeded quota", shard, revision))
             raise Refusal("403")
         self.admitted[name] = limit
 
@@ -109,6 +111,52 @@ def test_a_hibernation_waits_for_a_resize_that_the_quota_has_stopped():
     world.edit(hibernate=False)
     world.converge()
     assert keys_of(world) == keys
+
+
+@pytest.mark.parametrize("is_reverted", [False, True])
+def test_a_pod_that_a_stopped_resize_has_not_reached_returns_with_its_size(is_reverted):
+    world = Limited(2 * 256 + 128, shards=2, replicasPerShard=0)
+    keys = keys_of(world)
+    world.edit(**CHANGES["memory"])
+    world.run()
+    if is_reverted:
+        world.data_mib = 160  # MemoryTooSmall then keeps the larger size in effect.
+        world.edit(resources=BASE["resources"])
+        world.run(5)
+    world.delete(world.master(1).pod.name)
+    world.run()
+    assert world.master(1).pod.memory_limit_bytes >> 20 == 256
+    assert keys_of(world) == keys
+
+
+@pytest.mark.parametrize("first_quota_mib", [3 * 256, 100], ids=["room", "room later"])
+def test_a_cluster_without_a_limit_wakes_under_a_new_quota_once_the_spec_sets_one(first_quota_mib):
+    world = Limited(2**30, resources={})
+    keys = keys_of(world)
+    world.edit(hibernate=True)
+    world.run()
+    world.quota_bytes = first_quota_mib << 20
+    world.edit(hibernate=False)
+    world.run(5)
+    world.edit(resources=BASE["resources"])
+    for _ in range(10):
+        world.run(1)
+        assert world.condition("Stalled") == "False" or first_quota_mib == 100
+    world.quota_bytes = 3 * 256 << 20
+    world.run(120)
+    assert (world.condition("Ready"), keys_of(world)) == ("True", keys)
+
+
+@pytest.mark.parametrize(
+    ("data_mib", "is_edited", "stalls"), [(200, True, True), (200, False, False), (160, True, False)]
+)
+def test_a_commit_fails_if_the_data_far_exceeds_the_limit_in_the_spec(data_mib, is_edited, stalls):
+    world = Limited(2**30)
+    world.data_mib = data_mib  # A large write can exceed maxmemory, which is 153.6 MiB.
+    if is_edited:
+        world.edit(replicasPerShard=1)
+    world.run()
+    assert ("MemberTooSmall" in blockers(world), world.condition("Stalled")) == (stalls, str(stalls))
 
 
 @pytest.mark.parametrize("room", [1, 2])
