@@ -120,11 +120,14 @@ def _select_backup(found: list[Json], cluster: str, name: str | None, *, has_arc
         listing = f"`kubectl redoubt backups {cluster}` lists the backups"
         raise Refused(f"there is no {which} of {cluster}. {listing}.{hint}")
     whole.sort(key=lambda one: str(one["status"].get("createdAt", "")), reverse=True)
-    earlier = [one["metadata"]["name"] for one in whole if loss_of(one) != loss_of(whole[0])]
+    earlier = [one for one in whole if loss_of(one) != loss_of(whole[0])]
     if whole[0]["status"].get("dataLost") and earlier:
+        last = earlier[0]["metadata"]["name"]
+        if loss_of(earlier[0]) is not None:
+            last += ", which follows an earlier loss"
         raise Refused(
             f"the newest backup of {cluster}, {whole[0]['metadata']['name']}, was taken after a data loss. "
-            f"The last backup from before the loss is {earlier[0]}. Choose a backup with --backup"
+            f"The last backup from before the loss is {last}. Choose a backup with --backup"
         )
     return whole[0]
 

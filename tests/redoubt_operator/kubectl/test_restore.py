@@ -127,7 +127,7 @@ def test_the_last_backup_before_a_second_loss_is_named_although_it_has_the_mark(
         status = api.objects[f"{API}/redoubtbackups/{name}"]["status"]
         status |= {"dataLost": True, "dataLostAt": f"2026-01-0{day}T00:00:00Z"}
     ended = command(api, tmp_path, capsys, "restore", "cache", "again")
-    assert ended.status == 1 and "The last backup from before the loss is night-0." in ended.errors
+    assert ended.status == 1 and "before the loss is night-0, which follows an earlier loss." in ended.errors
 
 
 def test_a_restore_never_writes_over_data(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
