@@ -39,7 +39,9 @@ PAUSE_S_MAX: Final = 600.0
 
 def last_working_spec(user_spec: ClusterSpec, effective: ClusterSpec, view: ClusterView, text: str) -> str:
     """Return `status.lastWorkingSpec`, or "" outside an update. `text` is the spec in effect as JSON."""
-    has_pods = all(shard.servers for shard in view.shards if shard.was_formed and not shard.is_empty)
+    # A missing Pod may be one that only the earlier template can bring back.
+    formed = (shard for shard in view.shards if shard.was_formed and not shard.is_empty)
+    has_pods = all(len(shard.servers) >= effective.members_per_shard for shard in formed)
     if has_pods and _has_worked(view) and all(_is_updated(view, one) for one in view.servers):
         return ""
     recorded: str = view.seen.status.get(WORKING_FIELD, "")

@@ -121,7 +121,9 @@ def _is_shrinking(shard: Shard, size_bytes: int, room_bytes: float) -> bool:
 
 
 def _loaded(shard: Shard) -> list[Server]:
-    return [one for one in shard.servers if one.is_serving_master or one.is_synced_replica]
+    """Return the members that show the size of the data. A restarted master may wait for another shard."""
+    current = [one for one in shard.servers if one.is_serving_master or one.is_synced_replica]
+    return current or [one for one in shard.servers if shard.is_complete and one.data_version is not None]
 
 
 def _lacks_capacity(view: ClusterView, shard: Shard) -> bool:

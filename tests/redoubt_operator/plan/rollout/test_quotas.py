@@ -11,7 +11,7 @@ from redoubt_operator.model.observation import ApiRefusal, Unknown
 from redoubt_operator.resource.quantity import bytes_of
 from testbed.data_plane.model import Refusal
 from tests.redoubt_operator.judge import Judge, keys_of
-from tests.redoubt_operator.views import blockers
+from tests.redoubt_operator.views import blockers, report
 
 BASE = {"shards": 1, "replicasPerShard": 2, "resources": {"limits": {"memory": "256Mi"}}}
 CHANGES = {"memory": {"resources": {"limits": {"memory": "384Mi"}}}, "replicas": {"replicasPerShard": 4}}
@@ -126,6 +126,34 @@ def test_a_pod_that_a_stopped_resize_has_not_reached_returns_with_its_size(is_re
     world.delete(world.master(1).pod.name)
     world.run()
     assert world.master(1).pod.memory_limit_bytes >> 20 == 256
+    assert keys_of(world) == keys
+
+
+def test_a_shard_that_loses_its_members_one_by_one_returns_under_a_stopped_resize():
+    world = Limited(4 * 256 + 3 * 128, shards=2, replicasPerShard=1)
+    keys = keys_of(world)
+    world.edit(**CHANGES["memory"])
+    world.run()
+    for host in sorted(world.shard(1), key=lambda one: one.pod.memory_limit_bytes):
+        world.delete(host.pod.name)
+        world.run(60)
+    assert world.master(1) is not None and keys_of(world) == keys
+
+
+def test_a_lower_limit_lets_a_cluster_wake_that_a_new_quota_admits_only_in_part():
+    world = Limited(2**30, shards=2, replicasPerShard=0)
+    keys = keys_of(world)
+    world.edit(hibernate=True)
+    world.run()
+    world.quota_bytes = 400 << 20
+    world.edit(hibernate=False)
+    world.run(5)
+    report(world, world.hosts, phase=Phase.RESUMING)  # A real master waits for the majority.
+    world.edit(resources={"limits": {"memory": "128Mi"}})
+    world.run(5)
+    assert len(world.hosts) == 2
+    del world.observe
+    world.run()
     assert keys_of(world) == keys
 
 
