@@ -93,10 +93,15 @@ def is_rest_fenced(view: ClusterView, shard: Shard, survivor: Server) -> bool:
     rest = [
         one for one in shard.servers if one.state is ServerState.UNREACHABLE or one.node_id in excluded_ids
     ]
-    return survivor.node_id not in excluded_ids and bool(rest) and all(_is_fenced(view, one) for one in rest)
+    return (
+        survivor.node_id not in excluded_ids
+        and bool(rest)
+        and all(is_fenced_member(view, one) for one in rest)
+    )
 
 
-def _is_fenced(view: ClusterView, server: Server) -> bool:
+def is_fenced_member(view: ClusterView, server: Server) -> bool:
+    """Return whether the tie-breaker has proved that this member's Pod cannot accept writes."""
     entry = view.tie_breaker.find(server.node_id)
     if entry is None or entry.is_returning or entry.pod_uid != server.pod.uid:
         return False

@@ -22,7 +22,7 @@ from redoubt_operator.plan.core.messages import counted, named, sentences
 from redoubt_operator.plan.core.staleness import is_stale, missed_write
 from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Shard
 from redoubt_operator.plan.failover import evidence
-from redoubt_operator.plan.failover.fenced import fence_state, is_rest_fenced
+from redoubt_operator.plan.failover.fenced import fence_state, is_fenced_member, is_rest_fenced
 from redoubt_operator.plan.failover.quorum import VOTERS_MIN, voters, votes_missing
 from redoubt_operator.resource.spec import ClusterSpec
 from redoubt_operator.resource.storage import PersistenceMode
@@ -124,7 +124,7 @@ def next_master(
         if hidden := _hidden_majority(view):
             return _majority_may_be_hidden(shard, hidden)
         return Assign(candidate, f"{because} The masters have no quorum for an election.")
-    if writers := _unfenced_masters(view):
+    if writers := _unfenced_masters(view) or _unfenced_successors(view):
         return _majority_would_be_early(shard, writers)
     if assigned < missing:
         return Assign(candidate, because, view.tie_breaker.version)
@@ -144,6 +144,25 @@ def _unfenced_masters(view: ClusterView) -> list[str]:
         if shard.master is None and entry.node_id in shard.owner_ids[:1] and entry.is_excluded
         if fence_state(view, entry) is not State.FENCED and not evidence.proof_of_master_death(view, shard)
     ]
+
+
+def _unfenced_successors(view: ClusterView) -> list[str]:
+    """Return the Pods that the excluded masters may have elected in other shards, and that may still write.
+
+    A replica that joined just before the partition has no witnesses. Its former master may not have heard of
+    the election, and would write again as soon as an assignment gave it a second majority.
+    """
+    lost = [shard for shard in view.shards if shard.master is None and not shard.is_empty]
+    if 2 * len(lost) <= len(view.owned):
+        return []
+    pods = []
+    for shard in view.shards:
+        serving = [one for one in shard.servers if one.is_serving_master]
+        if shard.master is not None and serving:
+            unseen = [one for one in shard.servers if one.state is ServerState.UNREACHABLE]
+            elected = [shard.master] if len(serving) > 1 else []
+            pods += [one.pod.name for one in (*unseen, *elected) if not is_fenced_member(view, one)]
+    return pods
 
 
 def _majority_would_be_early(shard: Shard, writers: list[str]) -> Wait:
