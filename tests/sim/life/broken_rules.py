@@ -206,8 +206,8 @@ RULES: Final = (
     BrokenRule(
         "a-majority-precedes-the-last-fence",
         PLANNER + "next_master.py",
-        "if writers := _unfenced_masters(view):",
-        "if writers := []:",
+        "if writers := _unfenced_masters(view) or",
+        "if writers :=",
         seed=60_033,
     ),
     BrokenRule(
@@ -304,6 +304,13 @@ CHANGE_RULES: Final = (
         "not in starting and _is_replaceable(spec, view, victim, draft)",
         "not in starting",
         seed=3_000_313,
+    ),
+    BrokenRule(
+        "an-unlisted-replica-needs-no-fence",
+        PLANNER + "next_master.py",
+        " or _unfenced_successors(view):",
+        ":",
+        seed=3_980_213,
     ),
     BrokenRule(
         "a-hibernation-needs-no-room",
