@@ -264,14 +264,17 @@ class BackupController:
         gaps = data_gaps(spec, manifest.get("status") or {})
         pods = await self._kube.list_objects(PODS, namespace, names.cluster_selector(cluster))
         members = [projection.pod(one) for one in pods]
-        ready = [one.ip for one in members if one.is_ready and one.container.state is ContainerState.RUNNING]
+        ready = [one for one in members if one.is_ready and one.container.state is ContainerState.RUNNING]
         if not ready:
             return Source(missing=f"No Pod of RedoubtCluster {cluster} is ready.", gaps=gaps)
         is_copy = is_copy_by_status(manifest)
         if is_copy is None:
             return Source(missing=f"RedoubtCluster {cluster} has not been reconciled yet.")
         uid = manifest["metadata"]["uid"]
-        return Source(with_observed_size(spec, members), min(ready), "", uid, is_copy, gaps)
+        # The Pod asks this member for the masters. A replaced master can be ready, and still name itself.
+        masters = {row.get("master") for row in (manifest.get("status") or {}).get("shards") or ()}
+        address = min(ready, key=lambda one: (one.name not in masters, one.ip)).ip
+        return Source(with_observed_size(spec, members), address, "", uid, is_copy, gaps)
 
 
 def replaced_by(

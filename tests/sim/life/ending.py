@@ -278,8 +278,9 @@ def _check_backups(life: Life, backups: Backups, lost: set[Write]) -> None:
     perform(life, Step("back-up"))
     if not reaches(life, lambda: len(backups.completed) > before and backups.is_idle(), RECOVERY_MS_MAX):
         raise Violation("backup", f"the schedule completes no backup: {_job_messages(backups)}")
-    # The newest unmarked backup may be older than the others.
-    if len(stored := backups.restorable()) > life.layout.backups + 1:
+    # The newest unmarked backup may be older than the others, and so may the last one before a further loss.
+    losses = {one.get("dataLostAt") for one in backups.completed.values() if one.get("dataLost")}
+    if len(stored := backups.restorable()) > life.layout.backups + max(1, len(losses)):
         raise Violation("retention", f"the store still has the backups {stored}")
 
 
