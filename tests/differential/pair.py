@@ -45,7 +45,17 @@ MILLISECONDS = {b"PTTL", b"PEXPIRETIME"}
 # One time for each field, in milliseconds or, where that is given, in others.
 FIELD_TIMES = {b"HTTL": 1000, b"HPTTL": 1, b"HEXPIRETIME": 1000, b"HPEXPIRETIME": 1}
 # Replies that are lists in no order, or that hold one.
-UNORDERED = {b"KEYS", b"HKEYS", b"HVALS", b"SMEMBERS", b"SINTER", b"SUNION", b"SDIFF"}
+UNORDERED = {
+    b"KEYS",
+    b"HKEYS",
+    b"HVALS",
+    b"SMEMBERS",
+    b"SINTER",
+    b"SUNION",
+    b"SDIFF",
+    b"SPOP",
+    b"SRANDMEMBER",
+}
 # Maps in no order, and what returns them in RESP2 as a flat array.
 UNORDERED_PAIRS = {b"HGETALL"}
 RANDOM = {b"RANDOMKEY"}
