@@ -409,6 +409,8 @@ def test_a_restore_fails_if_the_target_cannot_save_and_works_after_the_repair(
         ask(target, "SAVE")
         assert restore_into(target, MemoryPoint(strings(b"key"))).verified == 1
         assert ask(target, "KEYS", "*") == [b"key"]
+        # The restore ends with a background save, whose child process would outlive a killed Redis.
+        until(lambda: b"rdb_bgsave_in_progress:0" in ask(target, "INFO", "persistence"), "the last save")
 
 
 @pytest.mark.parametrize(
