@@ -6,6 +6,9 @@ import pytest
 
 from redoubt.data.keyspace.memory import used_memory
 from redoubt.hooks.process import ProcessHook
+from redoubt.persist.rdb.loader import DatasetLoader
+from redoubt.persist.rdb.pacing import DatasetTooLarge, load_chunk
+from redoubt.persist.rdb.reader import RdbReader
 from redoubt.persist.replay.errors import FILES_DAMAGED
 from redoubt.runtime.files.disk import READ_BYTES
 from testbed.pods.client import Violation
@@ -17,6 +20,7 @@ from tests.redoubt.harness import Harness
 from tests.redoubt.replication.network import dataset
 
 LIMIT = 16 << 20
+CONTAINER_BYTES = 128 << 20
 
 
 class GrowingProcess(ProcessHook):
@@ -72,6 +76,38 @@ def test_compressed_data_that_expands_to_many_margins_per_chunk_loads_below_the_
         client.ask("DEBUG", "RELOAD", "NOSAVE")
     assert LIMIT // 2 < process.unreclaimable_bytes() <= process.peak_bytes < LIMIT
     assert dataset(restarted) == dataset(original)
+
+
+class Container(ProcessHook):
+    """Takes as much memory as its data, in a container of `CONTAINER_BYTES`."""
+
+    def __init__(self, state):
+        super().__init__()
+        self.state = state
+
+    def unreclaimable_bytes(self):
+        return used_memory(self.state.keyspaces)
+
+    def container_limit_bytes(self):
+        return CONTAINER_BYTES
+
+
+@pytest.mark.parametrize("value_bytes", [100_000, 400_000, 700_000, 1_000_000])
+def test_a_load_that_exceeds_the_container_stops_within_a_step_of_the_critical_level(value_bytes):
+    original = Harness()
+    client = original.connect()
+    for number in range(CONTAINER_BYTES // value_bytes + 1):
+        client.ask("SETRANGE", number, value_bytes, "x")
+    client.ask("SAVE")
+    [file] = original.files.values()
+    state = Harness("--memory-limit-from-cgroup", "yes").node.state
+    state.process = Container(state)
+    state.memory.follow_limit()
+    reader = RdbReader("dump.rdb", DatasetLoader(state.keyspaces, 0, state))
+    with pytest.raises(DatasetTooLarge):
+        load_chunk(reader, file, state.memory)
+    levels = state.memory.levels
+    assert levels.critical < used_memory(state.keyspaces) <= levels.critical + levels.step
 
 
 def test_a_file_that_exceeds_the_configured_limit_loads_whole_with_one_warning(caplog):

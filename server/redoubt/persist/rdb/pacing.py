@@ -36,7 +36,10 @@ def load_chunk(reader: RdbReader, chunk: bytes, memory: MemoryBudget) -> None:
 
 def _make_room(memory: MemoryBudget, size_bytes: int) -> None:
     """Block while writes must wait. Raise DatasetTooLarge if that has not made room."""
-    memory.before_replay(size_bytes)
+    if memory.is_overfull:
+        memory.make_way()  # The usual input between two measurements can fill the rest of the container.
+    else:
+        memory.before_replay(size_bytes)
     limit_bytes = memory.exhausted_container_bytes()
     if limit_bytes:
         # The text names no position in the file, because the operator takes a position for damage.
