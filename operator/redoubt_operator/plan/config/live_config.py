@@ -18,10 +18,12 @@ from redoubt_operator.plan.config.container_limit import sized_for, with_sizes
 from redoubt_operator.plan.config.directive_values import is_applied, size_bytes
 from redoubt_operator.plan.config.ignored_directives import ignored_directive
 from redoubt_operator.plan.config.leaving_cache import leaving_maxmemory
+from redoubt_operator.plan.config.member_memory import data_bytes
 from redoubt_operator.plan.config.original_values import values_to_restore
 from redoubt_operator.plan.core.conditions import CACHE_POLICIES, age_s, previous_condition
 from redoubt_operator.plan.core.draft import WAITING_S, Blocker, Draft, target
 from redoubt_operator.plan.core.view import ClusterView, Server
+from redoubt_operator.plan.manifests.pod_resources import has_wanted_resources
 from redoubt_operator.resource import directives
 from redoubt_operator.resource.maxmemory import maxmemory_for, memory_limit_bytes
 from redoubt_operator.resource.reserved_directives import WITHHELD
@@ -207,12 +209,25 @@ def _wanted(spec: ClusterSpec, view: ClusterView, server: Server) -> dict[str, s
         evicts_first = has_target or (is_due and spec.memory.eviction_policy in CACHE_POLICIES)
         if limit is not None:
             limit = min(limit, memory_limit_bytes(spec) or limit) if evicts_first else limit
-            wanted["maxmemory"] = str(maxmemory_for(spec, limit))
+            wanted["maxmemory"] = str(_admitted_maxmemory(spec, view, server, limit))
         elif not evicts_first:
             wanted.pop("maxmemory", None)  # A limit that proves too small must not stop this Pod's writes.
     if (leaving := leaving_maxmemory(spec, view, server)) and "maxmemory" in wanted:
         wanted["maxmemory"] = str(min(leaving, size_bytes(wanted["maxmemory"]) or leaving))
     return wanted
+
+
+def _admitted_maxmemory(spec: ClusterSpec, view: ClusterView, server: Server, limit: int) -> int:
+    """Return the maxmemory for a limit, without the growth of a resize that is admitted only in part.
+
+    A quota goes to the first Pods that ask for it. After a restart, any shard may therefore get the earlier
+    limit, and its data must still fit. Memory that already holds data is not taken back.
+    """
+    resizable = (one.pod for one in view.servers if one.pod.name in view.pods_resizable)
+    limits = (pod.memory_limit_bytes or limit for pod in resizable if not has_wanted_resources(spec, pod))
+    own, held = maxmemory_for(spec, limit), maxmemory_for(spec, min([limit, *limits]))
+    current = None if isinstance(server.config, Unknown) else size_bytes(server.config.get("maxmemory", ""))
+    return own if data_bytes(server) > held and (current or own) > held else held
 
 
 def _is_reported(view: ClusterView, name: str, value: str) -> bool:

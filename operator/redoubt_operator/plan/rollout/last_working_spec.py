@@ -6,7 +6,8 @@ template too. Once the updated Pod works or is replaced, the additional member i
 
 In two cases no failing Pod can stay: the API server rejects the Pod, or a shard without a master needs the
 Pod's volume. The status then records a pause, during which the earlier template is in effect. The operator
-tries the new template again after each pause, because the earlier template may be the broken one.
+tries the new template again after each pause, because the earlier template may be the broken one. A quota
+causes no pause if the earlier template needs even more of it.
 
 A revision is only a hash, so the status keeps the earlier spec until the update is complete.
 """
@@ -21,9 +22,11 @@ from redoubt_operator.model.timestamps import rfc3339, seconds
 from redoubt_operator.plan.core.draft import WAITING_S, Blocker, Draft, pod_deletion
 from redoubt_operator.plan.core.messages import sentences
 from redoubt_operator.plan.core.view import ClusterView, Fallback, Server, ServerState, Shard
+from redoubt_operator.plan.manifests.pod_resources import wanted_resources
 from redoubt_operator.plan.manifests.pods import image_of, revision, revision_with_image
 from redoubt_operator.plan.members.pod_repair import crash_reason, stuck_reason
 from redoubt_operator.plan.owned.api_errors import REVERT, hint_for, suspects_for
+from redoubt_operator.plan.rollout.quota_usage import exceeds_further
 from redoubt_operator.resource.spec import ClusterSpec
 from redoubt_operator.resource.spec_in_effect import STATUS_FIELD, stored_spec
 
@@ -72,7 +75,7 @@ def with_fallback(
     )
     failing = {one.pod.name: why for one in view.servers if (why := _failure(view, one, now_s))}
     fallback = Fallback(earlier, _revision(earlier, effective, view), frozenset(failing), shards)
-    pause = _pause(replace(view, fallback=fallback), failing, now_s)
+    pause = _pause(effective, replace(view, fallback=fallback), failing, now_s)
     is_paused = pause is not None and now_s < (seconds(pause["retryAt"]) or 0.0)
     fallback = replace(fallback, is_paused=is_paused)
     return replace(view, fallback=fallback if failing or is_paused else None, update_pause=pause)
@@ -118,7 +121,9 @@ def _is_idle(server: Server) -> bool:
     return status.phase is not Phase.ASSIGNED or (status.role is Role.REPLICA and not status.synced)
 
 
-def _pause(view: ClusterView, failing: Mapping[str, str], now_s: float) -> Mapping[str, Any] | None:
+def _pause(
+    spec: ClusterSpec, view: ClusterView, failing: Mapping[str, str], now_s: float
+) -> Mapping[str, Any] | None:
     """Return `status.pausedUpdate`. An expired pause remains, so that the next one is longer.
 
     Any edit ends the pause, because it may remove the cause without a new revision, as fewer replicas do.
@@ -136,7 +141,8 @@ def _pause(view: ClusterView, failing: Mapping[str, str], now_s: float) -> Mappi
         f"The Kubernetes API rejected the updated {one.subject}: {one.text}"
         for one in view.seen.api_refusals
         if one.subject.startswith(("Pod ", "PersistentVolumeClaim ")) and one.subject not in existing
-        if one.shard is not None and view.fallback_for(one.shard)
+        if one.shard is not None and (fallback := view.fallback_for(one.shard))
+        if not exceeds_further(one.text, wanted_resources(spec), wanted_resources(fallback.spec))
         if one.revision in ("", view.revision)  # The earlier template may be the one that was refused.
     ]
     if not causes:

@@ -1,7 +1,7 @@
 """Compute what a Pod counts against a ResourceQuota, and whether its removal makes room for its replacement.
 
-The executor and `kubectl redoubt check` call this module after a quota has rejected a dry run. The error
-names only the first exceeded quota and not its scopes, so the old Pod is assumed to count against that quota.
+The callers have the error with which a quota has rejected a Pod or a dry run. That error names only the first
+exceeded quota and not its scopes, so the old Pod is assumed to count against that quota.
 Source: Kubernetes documentation, "Resource Quotas", "Sidecar Containers" and "Pod Overhead".
 """
 
@@ -28,6 +28,15 @@ def fits_after_removal(error: str, pod: Manifest) -> bool:
     requested, used, limited = (defaultdict(Decimal, _listed(one)) for one in match.groups())
     freed = defaultdict(Decimal, pod_usage(pod))
     return all(used[name] - freed[name] + requested[name] <= limited[name] for name in requested)
+
+
+def exceeds_further(error: str, refused: Quantities, other: Quantities) -> bool:
+    """Return whether a container with `other` resources needs more of what a quota has `refused`."""
+    match = EXCESS.search(error)
+    if match is None:
+        return False
+    before, after = container_usage(refused), container_usage(other)
+    return any(after[name] > before[name] for name in _listed(match[1]).keys() & before.keys() & after.keys())
 
 
 def pod_usage(pod: Manifest) -> Usage:

@@ -184,12 +184,16 @@ def _update_shard(
 
 
 def may_add_member(spec: ClusterSpec, view: ClusterView, shard: Shard, draft: Draft) -> bool:
-    """Return False while a complete shard waits for an additional member that would lack memory."""
+    """Return False while a complete shard must wait for an additional member.
+
+    That member would lack memory, or could take the quota that a shard without members needs.
+    """
     is_additional = spec.members_per_shard <= len(shard.staying) < members_wanted(spec, view, shard)
     if shard.master is None or not is_additional or view.fallback_for(shard.index):
         return True
     needs_volume = not shard.has_proven_master and bool(shard.unmounted)  # It may hold the only copy.
-    return needs_volume or _is_replaceable(spec, view, shard.master, draft)
+    is_outranked = any(one.was_formed and not one.is_empty and not one.staying for one in view.shards)
+    return needs_volume or (not is_outranked and _is_replaceable(spec, view, shard.master, draft))
 
 
 def _is_replaceable(spec: ClusterSpec, view: ClusterView, member: Server, draft: Draft) -> bool:

@@ -45,7 +45,9 @@ class Limited(Judge):
         limit = bytes_of(resources.get("limits", {}).get("memory", "1Ti"))  # A quota refuses unlimited Pods.
         others = sum(self.admitted[host.pod.name] for host in self.hosts.values() if host.pod.name != name)
         if others + limit > self.quota_bytes:
-            self.api_refusals.append(ApiRefusal(f"Pod {name}", "exceeded quota", shard, revision))
+            amounts = {"requested": limit, "used": others, "limited": self.quota_bytes}
+            text = ", ".join(f"{word}: limits.memory={amount}" for word, amount in amounts.items())
+            self.api_refusals.append(ApiRefusal(f"Pod {name}", f"exceeded quota: q, {text}", shard, revision))
             raise Refusal("403")
         self.admitted[name] = limit
 
@@ -113,14 +115,14 @@ def test_a_hibernation_waits_for_a_resize_that_the_quota_has_stopped():
     assert keys_of(world) == keys
 
 
-@pytest.mark.parametrize("is_reverted", [False, True])
-def test_a_pod_that_a_stopped_resize_has_not_reached_returns_with_its_size(is_reverted):
+@pytest.mark.parametrize(("is_reverted", "data_mib"), [(False, 1), (True, 1), (True, 160), (True, 200)])
+def test_a_pod_that_a_stopped_resize_has_not_reached_returns_with_its_size(is_reverted, data_mib):
     world = Limited(2 * 256 + 128, shards=2, replicasPerShard=0)
     keys = keys_of(world)
     world.edit(**CHANGES["memory"])
     world.run()
     if is_reverted:
-        world.data_mib = 160  # MemoryTooSmall then keeps the larger size in effect.
+        world.data_mib = data_mib  # At 200, MemoryTooSmall keeps the larger size in effect.
         world.edit(resources=BASE["resources"])
         world.run(5)
     world.delete(world.master(1).pod.name)
@@ -155,6 +157,49 @@ def test_a_lower_limit_lets_a_cluster_wake_that_a_new_quota_admits_only_in_part(
     del world.observe
     world.run()
     assert keys_of(world) == keys
+
+
+def test_a_pod_that_keeps_a_quota_from_another_shard_returns_with_the_lower_limit():
+    world = Limited(2**30, shards=2, replicasPerShard=0)
+    keys = keys_of(world)
+    world.edit(hibernate=True)
+    world.run()
+    world.quota_bytes = 300 << 20
+    world.edit(hibernate=False, resources={"limits": {"memory": "128Mi"}})
+    world.run()
+    [large] = world.hosts
+    world.delete(large)
+    world.run(8)
+    assert [host.pod.memory_limit_bytes >> 20 for host in world.hosts.values()] == [128, 128]
+    world.run()
+    assert keys_of(world) == keys
+
+
+def maxmemory_mib(world):
+    return sorted(int(host.server.config["maxmemory"]) >> 20 for host in world.hosts.values())
+
+
+def test_no_shard_uses_more_memory_until_the_quota_admits_the_whole_resize():
+    world = Limited(2 * 256 + 128, shards=2, replicasPerShard=0)
+    world.edit(**CHANGES["memory"])
+    world.run()
+    assert sorted(host.pod.memory_limit_bytes >> 20 for host in world.hosts.values()) == [256, 384]
+    assert maxmemory_mib(world) == [153, 153]
+    world.quota_bytes = 2 * 384 << 20
+    world.run()
+    assert min(maxmemory_mib(world)) > 200
+
+
+@pytest.mark.parametrize(("data_mib", "is_lowered"), [(100, True), (160, False)])
+def test_a_stopped_resize_takes_back_only_memory_that_is_unused(data_mib, is_lowered):
+    world = Limited(2 * 256 + 128, shards=2, replicasPerShard=0)
+    world.edit(**CHANGES["memory"])
+    world.run()
+    world.data_mib = data_mib
+    large = max(world.hosts.values(), key=lambda host: host.pod.memory_limit_bytes)
+    large.server.config["maxmemory"] = str(230 << 20)  # As after a restart with the new redis.conf.
+    world.run()
+    assert (max(maxmemory_mib(world)) == 153) == is_lowered
 
 
 @pytest.mark.parametrize("first_quota_mib", [3 * 256, 100], ids=["room", "room later"])
