@@ -78,6 +78,26 @@ def test_an_unreachable_master_is_replaced_only_under_its_fence(shards, state, v
     assert isinstance(decision, Wait) or (decision.candidate.pod.name, decision.tie_break) == (REPLICA, 7)
 
 
+@pytest.mark.parametrize(
+    ("shards", "is_silent", "is_fenced", "expected"),
+    [
+        pytest.param(3, True, False, Wait, id="the excluded masters may have elected it"),
+        pytest.param(3, True, True, Assign, id="it is fenced too"),
+        pytest.param(3, False, False, Assign, id="it answers"),
+        pytest.param(2, True, False, Assign, id="the excluded masters are no majority"),
+    ],
+)
+def test_an_assignment_waits_only_for_a_replica_that_may_lead_another_shard(
+    shards, is_silent, is_fenced, expected
+):
+    world = running({"shards": shards}, elects=False)
+    masters, replica = [f"demo-{shard}-0" for shard in range(shards - 1)], f"demo-{shards - 1}-1"
+    for name in (*masters, *[replica] * is_silent):
+        world.hosts[name].is_silent = True
+    record(world, State.FENCED, *masters, *[replica] * is_fenced)
+    assert type(decide(world, witnesses_version=7)) is expected
+
+
 @pytest.mark.parametrize(("state", "expected"), [(State.ARMED, Elect), (State.FENCED, Assign)])
 def test_an_excluded_voter_does_not_count_although_the_operator_reaches_it(state, expected):
     world = running(TRIO, elects=False)
