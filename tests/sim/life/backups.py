@@ -8,6 +8,7 @@ A job Pod runs in one piece between two steps. The faults in progress continue a
 
 from __future__ import annotations
 
+from itertools import count
 from pathlib import Path
 from typing import Final
 
@@ -39,6 +40,9 @@ class Backups:
         self._contents: dict[str, Contents] = {}
         self._compared: list[Restored] = []
         self._advanced_ms = self.world.now_ms
+        # Clusters share no address. A real backup Pod refuses the members of another cluster by their
+        # identity (tests/backup/test_ownership.py), which the simulated servers lack.
+        self._networks = count(2)
 
     def unfinished_restores(self) -> dict[str, Restored]:
         clusters = self.namespace.clusters.items()
@@ -59,7 +63,8 @@ class Backups:
     def restore(self, name: str, backup: str, shards: int = 1, claim: str = STORE, delay_ms: int = 0) -> None:
         """Create a cluster from a backup. A cluster with the same name leaves the namespace."""
         world = World(self.cluster.layout.seed, self.world.now_ms)
-        self.namespace.clusters[name] = Restored(world, shards, backup, claim, world.now_ms + delay_ms)
+        starts_ms, network = world.now_ms + delay_ms, next(self._networks)
+        self.namespace.clusters[name] = Restored(world, shards, backup, claim, starts_ms, network)
 
     def evict_jobs(self) -> None:
         """Delete all job Pods, also those whose result the operator has not read."""

@@ -27,14 +27,16 @@ class Contents:
 class Restored(Managed):
     """A RedoubtCluster with `spec.bootstrap.backup`, whose Pod starts no earlier than `starts_ms`."""
 
-    def __init__(self, world: World, shards: int, backup: str, claim: str, starts_ms: int) -> None:
-        self.backup, self.starts_ms = backup, starts_ms
+    def __init__(
+        self, world: World, shards: int, backup: str, claim: str, starts_ms: int, network: int
+    ) -> None:
+        self.backup, self.starts_ms, self.network = backup, starts_ms, network
         super().__init__(
             0, shards, 0, world, bootstrap={"backup": {"name": backup, "store": {"claimName": claim}}}
         )
 
     def create_kubernetes(self) -> Kubernetes:
-        kubernetes = Kubernetes(self.world, network=2)
+        kubernetes = Kubernetes(self.world, network=self.network)
         kubernetes.reports_readiness = True
         return kubernetes
 
