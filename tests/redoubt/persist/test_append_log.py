@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from itertools import product
+
 import pytest
 
 from redoubt.resp.replies import ErrorReply, SimpleString, encode_command
@@ -385,6 +387,20 @@ def test_a_restart_continues_the_offset_under_a_new_replication_id():
     third = restarted(again).node.state.replication
     assert third.replid2 == now.replid
     assert third.offset2 == now.offset + 1
+
+
+@pytest.mark.parametrize("preamble", ["yes", "no"])
+@pytest.mark.parametrize("steps", [*product(["SET key 1", "BGREWRITEAOF", "SELECT 3"], repeat=3)])
+def test_a_restart_finds_the_exact_offset_whichever_files_have_writes(steps, preamble):
+    """A replica with a higher offset would skip that many bytes of its master's stream."""
+    made = server("--aof-use-rdb-preamble", preamble)
+    client = made.connect()
+    for step in ("SET first 1", *steps):
+        client.ask(*step.split())
+        made.advance(1500)
+        offset = restarted(made).node.state.replication.offset
+        is_unknown = preamble == "no" and offset == 0  # A base file of commands has no position.
+        assert is_unknown or offset == made.node.state.replication.offset
 
 
 def test_functions_and_every_type_survive_both_kinds_of_base():

@@ -433,7 +433,9 @@ class CommandFile:
                     self.load.take_annotation(b" ".join(argv))
                     self.session.semantics_version = self.load.origin()
                 else:
-                    self.load.count(size_bytes, self.is_in_transaction())
+                    # The SELECT that opens an incremental file was never in the stream.
+                    if self.valid_bytes or argv[0] != b"SELECT":
+                        self.load.count(size_bytes, self.is_in_transaction())
                     # The check above covers the input. The data of one chunk can be many times as large.
                     self._make_room(size_bytes)
                     self._run(argv)
