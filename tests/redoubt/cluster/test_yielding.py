@@ -47,11 +47,13 @@ def test_a_yielding_master_does_not_replicate_a_later_migration_target() -> None
     assert myself.master is not None and myself.master.node_id == COPY
 
 
-def test_a_master_whose_slots_have_all_gone_elsewhere_follows_them() -> None:
+def test_a_master_follows_another_shard_only_when_all_its_slots_have_gone() -> None:
     made = yielding()
-    claim(made.peers[THIRD], 0b11, 9)
-    made.talk(SIBLINGS_FIRST_MS)
     myself = made.cluster.topology.myself
+    claim(made.peers[FOURTH], made.peers[FOURTH].slots | 0b11, 8)
+    made.talk(SIBLINGS_FIRST_MS)
+    assert made.cluster.role.phase == YIELDING, "it may have the only copy of the other slots"
+    claim(made.peers[THIRD], made.peers[THIRD].slots | myself.slots, 9)
     assert myself.master is not None and myself.master.node_id == THIRD
 
 

@@ -6,7 +6,8 @@ would prove it alive, and only dials out.
 
 The master pings every 100 ms. A PONG that claims its slots under a higher config epoch identifies the
 successor. Redis would send an UPDATE, which cannot reach a closed port. Nodes of the same shard take
-priority, because another shard's master may have received some of the slots from the real successor.
+priority, because another shard's master may have received some of the slots from the real successor. This
+node follows such a master only if no slot is left, because it may have the only copy of the others.
 
 Meanwhile, the master flags itself FAIL and votes for its own replicas over its outbound links. With one or
 two shards, no majority exists without that vote. The election or the operator chooses the successor.
@@ -82,4 +83,5 @@ class Yielding:
             return False
         own_shard = self.topology.myself.shard_id
         is_sibling = node.node_id in self._siblings or (own_shard != "" and node.shard_id == own_shard)
-        return is_sibling or now_ms - self._began_ms >= SIBLINGS_FIRST_MS
+        keeps_slots = self.topology.myself.slots & self.boot_slots & ~message.slots
+        return is_sibling or (not keeps_slots and now_ms - self._began_ms >= SIBLINGS_FIRST_MS)
