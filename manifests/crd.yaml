@@ -2233,6 +2233,8 @@ spec:
                     type: integer
                   memory:
                     type: string
+                  previousMemory:
+                    type: string
                   message:
                     type: string
                   warning:
@@ -5513,6 +5515,9 @@ spec:
                   memory:
                     type: string
                     description: Memory limit in effect for each member.
+                  previousMemory:
+                    type: string
+                    description: Earlier limit, until a growth has reached every member.
                   message:
                     type: string
                     description: Reason for the last scaling step, or the recommendation in mode `Recommend`.

@@ -93,6 +93,7 @@ from redoubt_operator.plan.rollout.hibernation import hibernate, should_hibernat
 from redoubt_operator.plan.rollout.in_place_resize import resize_pods_in_place
 from redoubt_operator.plan.rollout.last_working_spec import (
     WORKING_FIELD,
+    earlier_template,
     last_working_spec,
     make_room_for_volumes,
     pause_update,
@@ -115,7 +116,7 @@ from redoubt_operator.plan.rollout.surge import with_default_surge, with_surge
 from redoubt_operator.plan.rollout.surge_capacity import handle_surge_capacity, with_surge_capacity
 from redoubt_operator.plan.rollout.topology_change import next_topology_step
 from redoubt_operator.plan.rollout.unformed_shards import update_unformed_shard
-from redoubt_operator.plan.scaling.autoscaling import autoscale, with_autoscaled_size
+from redoubt_operator.plan.scaling.autoscaling import autoscale, previous_resources, with_autoscaled_size
 from redoubt_operator.plan.scaling.memory_fit import with_enough_memory
 from redoubt_operator.plan.scaling.open_slots import close_open_slots
 from redoubt_operator.plan.scaling.resharding import reshard
@@ -170,15 +171,7 @@ def plan(
     draft = Draft(restore=bootstrap_status(spec, seen), ends_voting=step.ends_voting)
     report_bad_references(user_spec, draft)
     draft.keeps_site_term = step.spec.sites is not None and may_replace_original(seen)
-    view = with_small_members(effective, view, draft, now_s)
-    view = with_irreplaceable_members(effective, view, draft)
-    view = with_maintenance_window(effective, view, draft, now_s)
-    working = last_working_spec(user_spec, effective, view, origin.text)
-    view = with_member_move(effective, view, now_s)
-    view = with_surge_capacity(effective, view, now_s)
-    view = without_passing_refusals(view, now_s)
-    view = with_fallback(user_spec, effective, view, working, now_s)
-    view = with_surge(effective, view, now_s)
+    view, working = _with_replacements(user_spec, effective, view, draft, origin.text, now_s)
     draft.guard = partial(guard, effective, view, now_s)
     record_data_loss(view, draft)
     differences: tuple[Difference, ...] = ()
@@ -211,6 +204,22 @@ def plan(
         status[WORKING_FIELD] = working
     draft.actions.extend(events)
     return _with_status(draft, seen, status, not_ready_requeue_s(status["conditions"], view, now_s) or IDLE_S)
+
+
+def _with_replacements(
+    user_spec: ClusterSpec, effective: ClusterSpec, view: ClusterView, draft: Draft, text: str, now_s: float
+) -> tuple[ClusterView, str]:
+    """Return the view with the Pods to replace or add and their templates, and `status.lastWorkingSpec`."""
+    view = with_small_members(effective, view, draft, now_s)
+    view = with_irreplaceable_members(effective, view, draft)
+    view = with_maintenance_window(effective, view, draft, now_s)
+    working = last_working_spec(user_spec, effective, view, text)
+    view = with_member_move(effective, view, now_s)
+    view = with_surge_capacity(effective, view, now_s)
+    view = without_passing_refusals(view, now_s)
+    earlier = earlier_template(user_spec, effective, working, previous_resources(user_spec, view.seen))
+    view = with_fallback(earlier, effective, view, now_s)
+    return with_surge(effective, view, now_s), working
 
 
 def _run_rules(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: float) -> tuple[Difference, ...]:

@@ -23,7 +23,6 @@ from redoubt_operator.plan.config.original_values import values_to_restore
 from redoubt_operator.plan.core.conditions import CACHE_POLICIES, age_s, previous_condition
 from redoubt_operator.plan.core.draft import WAITING_S, Blocker, Draft, target
 from redoubt_operator.plan.core.view import ClusterView, Server
-from redoubt_operator.plan.manifests.pod_resources import has_wanted_resources
 from redoubt_operator.resource import directives
 from redoubt_operator.resource.maxmemory import maxmemory_for, memory_limit_bytes
 from redoubt_operator.resource.reserved_directives import WITHHELD
@@ -223,9 +222,8 @@ def _admitted_maxmemory(spec: ClusterSpec, view: ClusterView, server: Server, li
     A quota goes to the first Pods that ask for it. After a restart, any shard may therefore get the earlier
     limit, and its data must still fit. Memory that already holds data is not taken back.
     """
-    resizable = (one.pod for one in view.servers if one.pod.name in view.pods_resizable)
-    limits = (pod.memory_limit_bytes or limit for pod in resizable if not has_wanted_resources(spec, pod))
-    own, held = maxmemory_for(spec, limit), maxmemory_for(spec, min([limit, *limits]))
+    held_limit = min(limit, view.memory_limit_held or limit)
+    own, held = maxmemory_for(spec, limit), maxmemory_for(spec, held_limit)
     current = None if isinstance(server.config, Unknown) else size_bytes(server.config.get("maxmemory", ""))
     return own if data_bytes(server) > held and (current or own) > held else held
 

@@ -422,6 +422,7 @@ class ClusterView:
     pods_undersized: frozenset[str] = frozenset()  # Those of them for which a new Pod gets more memory.
     pods_irreplaceable: frozenset[str] = frozenset()  # Crashed Pods with memory that a new Pod may lack.
     fallback: Fallback | None = None
+    memory_limit_held: int | None = None  # The earlier limit, until all Pods are admitted with a higher one.
     update_pause: Mapping[str, Any] | None = None  # status.pausedUpdate
     surge: Surge = Surge()
     member_move: MemberMove | None = None

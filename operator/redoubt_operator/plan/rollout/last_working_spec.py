@@ -26,7 +26,9 @@ from redoubt_operator.plan.manifests.pod_resources import wanted_resources
 from redoubt_operator.plan.manifests.pods import image_of, revision, revision_with_image
 from redoubt_operator.plan.members.pod_repair import crash_reason, stuck_reason
 from redoubt_operator.plan.owned.api_errors import REVERT, hint_for, suspects_for
-from redoubt_operator.plan.rollout.quota_usage import exceeds_further
+from redoubt_operator.plan.rollout.quota_usage import container_usage, exceeds_further
+from redoubt_operator.resource.maxmemory import memory_limit_bytes
+from redoubt_operator.resource.memory import Resources
 from redoubt_operator.resource.spec import ClusterSpec
 from redoubt_operator.resource.spec_in_effect import STATUS_FIELD, stored_spec
 
@@ -56,14 +58,23 @@ def last_working_spec(user_spec: ClusterSpec, effective: ClusterSpec, view: Clus
     masters = [shard.master for shard in view.shards if shard.master is not None]
     serves = any(one.pod.revision == _revision(earlier, effective, view) for one in masters)
     is_storage_proven = earlier.storage == effective.storage
-    return previous if not recorded or (serves and is_storage_proven) else recorded
+    oldest = _with_pod_fields(user_spec, effective, recorded) if recorded else None
+    is_admitted = oldest is None or _held_limit(oldest, earlier, view) is None
+    return previous if not recorded or (serves and is_storage_proven and is_admitted) else recorded
+
+
+def earlier_template(
+    user_spec: ClusterSpec, effective: ClusterSpec, working: str, unscaled: Resources | None
+) -> ClusterSpec | None:
+    """Return the spec from before an unfinished update. `unscaled` undoes a step of the autoscaler."""
+    earlier = _with_pod_fields(user_spec, effective, working) if working else None
+    return earlier if unscaled is None else replace(earlier or effective, resources=unscaled)
 
 
 def with_fallback(
-    user_spec: ClusterSpec, effective: ClusterSpec, view: ClusterView, working: str, now_s: float
+    earlier: ClusterSpec | None, effective: ClusterSpec, view: ClusterView, now_s: float
 ) -> ClusterView:
     """Return the view with its `fallback`, if the update fails and the earlier template differs."""
-    earlier = _with_pod_fields(user_spec, effective, working) if working else None
     if earlier is None:
         return view
     # An older server may be unable to replicate from a newer master, or to load the files of a newer server.
@@ -78,6 +89,7 @@ def with_fallback(
     pause = _pause(effective, replace(view, fallback=fallback), failing, now_s)
     is_paused = pause is not None and now_s < (seconds(pause["retryAt"]) or 0.0)
     fallback = replace(fallback, is_paused=is_paused)
+    view = replace(view, memory_limit_held=_held_limit(earlier, effective, view))
     return replace(view, fallback=fallback if failing or is_paused else None, update_pause=pause)
 
 
@@ -111,6 +123,22 @@ def make_room_for_volumes(view: ClusterView, shard: Shard, draft: Draft) -> None
     if victim := next((one for one in shard.staying if one.pod.revision != wanted and _is_idle(one)), None):
         because = f"Deleted Pod {victim.pod.name}, which serves nothing, to make room for the other members."
         draft.do(pod_deletion(victim, because), WAITING_S)
+
+
+def _held_limit(earlier: ClusterSpec, later: ClusterSpec, view: ClusterView) -> int | None:
+    """Return the earlier memory limit while a change of only the resources has not raised it for all Pods."""
+    limit = memory_limit_bytes(earlier)
+    if limit is None or replace(earlier, resources=later.resources) != later:
+        return None
+    formed = (shard for shard in view.shards if shard.was_formed and not shard.is_empty)
+    grown = (sum(_is_larger(one, limit) for one in shard.staying) for shard in formed)
+    is_rising = limit < (memory_limit_bytes(later) or 0)
+    return limit if is_rising and any(count < later.members_per_shard for count in grown) else None
+
+
+def _is_larger(server: Server, limit: int) -> bool:
+    """Return whether a Pod is admitted with more memory, even if the kubelet has not applied that yet."""
+    return container_usage(server.pod.resources).get("limits.memory", 0) > limit
 
 
 def _is_idle(server: Server) -> bool:

@@ -34,17 +34,29 @@ from redoubt_operator.plan.scaling.size import Size, within_bounds
 from redoubt_operator.resource import quantity
 from redoubt_operator.resource.autoscaling import Autoscaling, ScalingMode
 from redoubt_operator.resource.maxmemory import maxmemory_for, memory_limit_bytes
+from redoubt_operator.resource.memory import Resources
 from redoubt_operator.resource.quantity import format_bytes
 from redoubt_operator.resource.spec import ClusterSpec, read_spec
 
 RESHARDING_REASONS: Final = ("SlotsMove", "ShardsChange")  # Of the condition Reconciling.
 RESHARDING_BLOCKERS: Final = (BlockerReason.NO_HEADROOM, BlockerReason.MOVE_FAILS)
+PREVIOUS_MEMORY: Final = "previousMemory"
 REBALANCE_TIMEOUT_S: Final = 300  # A rebalance that cannot be planned must not prevent growth.
 
 
 def with_autoscaled_size(spec: ClusterSpec, seen: Observation) -> ClusterSpec:
     """Return the spec with the size that the autoscaler has chosen."""
     return _resized(spec, seen.status)
+
+
+def previous_resources(asked: ClusterSpec, seen: Observation) -> Resources | None:
+    """Return the resources from before an autoscaled growth that has not reached every member yet."""
+    row = seen.status.get("autoscaling") or {}
+    previous_bytes = quantity.bytes_of(row.get(PREVIOUS_MEMORY, ""))
+    if asked.autoscaling is None or not previous_bytes:
+        return None
+    is_current = row.get("memory") == format_bytes(_current_size(asked, row).memory_bytes)
+    return _resources(asked, previous_bytes) if is_current else None
 
 
 def autoscaled_fields(resource: Mapping[str, Any]) -> dict[str, Any]:
@@ -63,14 +75,17 @@ def _resized(spec: ClusterSpec, status: Mapping[str, Any]) -> ClusterSpec:
     if spec.autoscaling is None or spec.autoscaling.mode is ScalingMode.RECOMMEND:
         return spec
     size = _current_size(spec, status.get("autoscaling") or {})
-    if size.memory_bytes == _spec_size(spec).memory_bytes:
-        return replace(spec, shards=size.shards)
-    text = format_bytes(size.memory_bytes)
+    return replace(spec, shards=size.shards, resources=_resources(spec, size.memory_bytes))
+
+
+def _resources(spec: ClusterSpec, memory_bytes: int) -> Resources:
+    if memory_bytes == _spec_size(spec).memory_bytes:
+        return spec.resources
     requests = dict(spec.resources.requests)
     if asked := quantity.bytes_of(requests.get("memory", "")):
-        requests["memory"] = str(asked * size.memory_bytes // _spec_size(spec).memory_bytes)
-    resources = replace(spec.resources, requests=requests, limits={**spec.resources.limits, "memory": text})
-    return replace(spec, shards=size.shards, resources=resources)
+        requests["memory"] = str(asked * memory_bytes // _spec_size(spec).memory_bytes)
+    limits = {**spec.resources.limits, "memory": format_bytes(memory_bytes)}
+    return replace(spec.resources, requests=requests, limits=limits)
 
 
 def autoscale(asked: ClusterSpec, view: ClusterView, draft: Draft, now_s: float) -> None:
@@ -84,6 +99,9 @@ def autoscale(asked: ClusterSpec, view: ClusterView, draft: Draft, now_s: float)
     if any(row.get(name) != value for name, value in _status_fields(size).items()):
         end_window(row)  # New bounds or another mode have changed the size that these records refer to.
         row.pop("lastStep", None)
+        row.pop(PREVIOUS_MEMORY, None)
+    if _is_updated(asked, view):
+        row.pop(PREVIOUS_MEMORY, None)
     row |= {"askedFor": str(_spec_size(asked)), **_status_fields(size)}
     draft.autoscaling = row
     if _awaits_rebalance(row, view, draft, now_s):
@@ -154,6 +172,8 @@ def _apply(now: Situation, step: Step, draft: Draft) -> None:
     record_step(now, step)
     end_window(now.row)
     now.row.pop("evictingSince", None)
+    if step.size.memory_bytes > now.size.memory_bytes:
+        now.row[PREVIOUS_MEMORY] = format_bytes(now.size.memory_bytes)
     now.row.update(_status_fields(step.size), changedAt=rfc3339(now.now_s))
     _announce(now, f"Scaling from {now.size} to {step.size}. {step.reason}", draft)
 
@@ -218,6 +238,16 @@ def _is_settled(spec: ClusterSpec, size: Size, view: ClusterView, draft: Draft) 
             )
             for shard in view.shards
         )
+    )
+
+
+def _is_updated(spec: ClusterSpec, view: ClusterView) -> bool:
+    """Return whether every member exists with the wanted revision, and all of them hold their data."""
+    return all(
+        shard.master is not None
+        and len(shard.healthy_replicas) >= spec.replicas_per_shard
+        and all(one.pod.revision == view.revision for one in shard.servers)
+        for shard in view.shards
     )
 
 

@@ -18,6 +18,7 @@ def autoscaling_schema() -> Schema:
         "properties": {
             "shards": number("Shard count in effect."),
             "memory": text("Memory limit in effect for each member."),
+            "previousMemory": text("Earlier limit, until a growth has reached every member."),
             "message": text("Reason for the last scaling step, or the recommendation in mode `Recommend`."),
             "warning": text("Why scaling cannot relieve the current load."),
             "changedAt": text("Time of the last scaling step."),

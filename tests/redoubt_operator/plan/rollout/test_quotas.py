@@ -11,6 +11,7 @@ from redoubt_operator.model.observation import ApiRefusal, Unknown
 from redoubt_operator.resource.quantity import bytes_of
 from testbed.data_plane.model import Refusal
 from tests.redoubt_operator.judge import Judge, keys_of
+from tests.redoubt_operator.plan.scaling.test_autoscaling import live
 from tests.redoubt_operator.views import blockers, report
 
 BASE = {"shards": 1, "replicasPerShard": 2, "resources": {"limits": {"memory": "256Mi"}}}
@@ -31,7 +32,8 @@ class Limited(Judge):
         member = super()._member(host, told_names, users)
         if isinstance(member.status, Unknown):
             return member
-        return replace(member, status=replace(member.status, dataset_bytes=self.data_mib << 20))
+        status = replace(member.status, dataset_bytes=self.data_mib << 20)
+        return replace(member, status=status, sample=host.server.sample or member.sample)
 
     def _ask_api(self, action):
         if isinstance(action, CreatePod):
@@ -188,6 +190,46 @@ def test_no_shard_uses_more_memory_until_the_quota_admits_the_whole_resize():
     world.quota_bytes = 2 * 384 << 20
     world.run()
     assert min(maxmemory_mib(world)) > 200
+
+
+@pytest.mark.parametrize("next_limit", ["384Mi", "376Mi"])
+def test_a_promoted_member_uses_no_more_memory_while_the_quota_refuses_the_other_pod(next_limit):
+    world = Limited(2 * 256 + 128, replicasPerShard=1)
+    keys = keys_of(world)
+    world.edit(**CHANGES["memory"])
+    world.run()
+    world.delete(world.master(0).pod.name)
+    world.run()
+    world.edit(resources={"limits": {"memory": next_limit}})
+    world.run()
+    assert set(maxmemory_mib(world)) == {153}
+    world.delete(world.master(0).pod.name)
+    world.run(60)
+    assert world.master(0) is not None and keys_of(world) == keys
+    world.quota_bytes = 2**40
+    world.run(700)
+    assert len(world.hosts) == 2 and min(maxmemory_mib(world)) > 200
+
+
+@pytest.mark.parametrize(("shards", "replicas"), [(1, 1), (2, 0)])
+def test_an_autoscaled_limit_that_the_quota_admits_in_part_leaves_room_for_every_pod(shards, replicas):
+    scaling = {"memory": {"min": "256Mi", "max": "384Mi"}}
+    world = Limited(2 * 256 + 128, shards=shards, replicasPerShard=replicas, autoscaling=scaling)
+    keys = keys_of(world)
+    world.data_mib = 140
+    live(world, 200, 140 * shards)
+    assert sorted(host.pod.memory_limit_bytes >> 20 for host in world.hosts.values()) == [256, 384]
+    for host in sorted(world.hosts.values(), key=lambda one: one.pod.memory_limit_bytes):
+        assert set(maxmemory_mib(world)) == {153}
+        world.delete(host.pod.name)
+        world.run(60)
+    assert keys_of(world) == keys
+    world.quota_bytes = 2**40
+    world.run(700)
+    assert len(world.hosts) == 2 and min(maxmemory_mib(world)) > 200
+    world.delete(world.master(0).pod.name)
+    world.run(1)
+    assert "previousMemory" not in world.status["autoscaling"]
 
 
 @pytest.mark.parametrize(("data_mib", "is_lowered"), [(100, True), (160, False)])
