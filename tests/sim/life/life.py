@@ -8,6 +8,7 @@ from __future__ import annotations
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
+from testbed.simulator.world import World
 from tests.sim.kubernetes import Placed
 from tests.sim.life.audit import Audit
 from tests.sim.life.backups import ADVANCE_MS, Backups
@@ -20,7 +21,7 @@ from tests.sim.life.layout import KEYS_BY_DATASET, Layout
 from tests.sim.life.migration import Migration
 from tests.sim.life.promises import Promises
 from tests.sim.life.scattered import KEYS, Scattered
-from tests.sim.life.script import Step
+from tests.sim.life.script import Step, Violation
 from tests.sim.life.standby import Standby
 from tests.sim.life.synchronous import Synchronous
 from tests.sim.life.verdicts import FAILED, Verdicts
@@ -42,6 +43,8 @@ class Life:
 
     def __init__(self, layout: Layout, world: SizedWorld, claims: Path, first: Life | None = None) -> None:
         self.world = world
+        if first is None:
+            world.watchers.append(_check_replication)
         self.cluster = cluster = Cluster(layout, world)
         self.disturbances = Disturbances(cluster)
         self.clients = Clients(cluster, first and first.clients.journals)
@@ -167,3 +170,10 @@ class Life:
             return None
         self.last_victim = pods[position]
         return self.last_victim
+
+
+def _check_replication(world: World) -> None:
+    """A full sync repairs a replica that could not apply its stream, and would hide the cause."""
+    for host in world.hosts.values():
+        if host.node is not None and (reason := host.node.state.replication.out_of_sync):
+            raise Violation("replication", f"{host.address} is out of sync: {reason}")
