@@ -79,17 +79,19 @@ def with_fallback(
         return view
     # An older server may be unable to replicate from a newer master, or to load the files of a newer server.
     can_read_files = replace(earlier, resources=effective.resources) == effective or not _has_worked(view)
+    held = _held_limit(earlier, effective, view)  # With a hold, the earlier template fits an updated master.
     shards = frozenset(
         shard.index
         for shard in view.shards
         if (not _is_updated(view, shard.master) if shard.master else shard.was_formed and can_read_files)
+        or (shard.master and held)
     )
     failing = {one.pod.name: why for one in view.servers if (why := _failure(view, one, now_s))}
     fallback = Fallback(earlier, _revision(earlier, effective, view), frozenset(failing), shards)
     pause = _pause(effective, replace(view, fallback=fallback), failing, now_s)
     is_paused = pause is not None and now_s < (seconds(pause["retryAt"]) or 0.0)
     fallback = replace(fallback, is_paused=is_paused)
-    view = replace(view, memory_limit_held=_held_limit(earlier, effective, view))
+    view = replace(view, memory_limit_held=held)
     return replace(view, fallback=fallback if failing or is_paused else None, update_pause=pause)
 
 

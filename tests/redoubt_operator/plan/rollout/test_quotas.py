@@ -199,7 +199,8 @@ def test_a_promoted_member_uses_no_more_memory_while_the_quota_refuses_the_other
     world.edit(**CHANGES["memory"])
     world.run()
     world.delete(world.master(0).pod.name)
-    world.run()
+    world.run(60)
+    assert world.condition("Ready") == "True", "a replica with the earlier limit fits"
     world.edit(resources={"limits": {"memory": next_limit}})
     world.run()
     assert set(maxmemory_mib(world)) == {153}
