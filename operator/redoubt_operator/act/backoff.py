@@ -1,9 +1,9 @@
 """Exponential backoff for requests that the Kubernetes API refused.
 
 A quota, a policy or a webhook will refuse the same request again, and each attempt loads the API server, its
-webhooks and the audit log. A refused request is therefore held back for 1 to 30 seconds. A changed request,
-for example after a spec correction, is sent immediately. Overload, conflicts and broken connections are not
-refusals: the transport or the next reconcile retries those.
+webhooks and the audit log. A refused request is therefore held back for 1 to 30 seconds. A changed request
+is sent immediately, as is any request after an edit of the spec. Overload, conflicts and broken connections
+are not refusals: the transport or the next reconcile retries those.
 
 The state is in memory only, and losing it is harmless.
 """
@@ -31,7 +31,7 @@ WEBHOOKS: Final = ('admission webhook "', "failed calling webhook")
 
 @dataclass(slots=True)
 class _Held:
-    request: Action
+    request: tuple[int, Action]
     refusal: ApiRefusal
     pause_s: float
     until_s: float  # On the monotonic clock.
@@ -46,8 +46,8 @@ class RefusalBackoff:
     def held(self, meta: ClusterMeta, action: Action, subject: str) -> ApiRefusal | None:
         """Return the previous refusal of this exact request if it is too early for a retry."""
         held = self._held.get((meta.namespace, meta.name, subject))
-        is_early = held is not None and time.monotonic() < held.until_s and held.request == _request(action)
-        return held.refusal if held is not None and is_early else None
+        is_early = held is not None and time.monotonic() < held.until_s
+        return held.refusal if held and is_early and held.request == _request(meta, action) else None
 
     def note(self, meta: ClusterMeta, action: Action, subject: str, error: ApiError) -> ApiRefusal | None:
         """Record an error. Return the refusal, or None if the error is transient."""
@@ -55,14 +55,14 @@ class RefusalBackoff:
             return None
         key = (meta.namespace, meta.name, subject)
         before = self._held.pop(key, None)
-        is_again = before is not None and before.request == _request(action)
+        is_again = before is not None and before.request == _request(meta, action)
         pause_s = min(before.pause_s * 2.0, PAUSE_MAX_S) if before and is_again else PAUSE_FIRST_S
         metadata = action.manifest["metadata"] if isinstance(action, CreatePod) else {}
         revision = (metadata.get("annotations") or {}).get(ANNOTATION_REVISION, "")
         refusal = ApiRefusal(subject, error.api_message, action.shard, revision)
         if len(self._held) >= HELD_MAX:
             self._held.clear()
-        self._held[key] = _Held(_request(action), refusal, pause_s, time.monotonic() + pause_s)
+        self._held[key] = _Held(_request(meta, action), refusal, pause_s, time.monotonic() + pause_s)
         return refusal
 
     def granted(self, meta: ClusterMeta, subject: str) -> None:
@@ -76,6 +76,6 @@ def is_refusal(error: ApiError) -> bool:
     return is_refused or any(words in error.api_message for words in (*WEBHOOKS, SECOND_BUDGET))
 
 
-def _request(action: Action) -> Action:
-    """Return the action without its reason, for comparison."""
-    return replace(action, because="")
+def _request(meta: ClusterMeta, action: Action) -> tuple[int, Action]:
+    """Return the generation and the action without its reason, for comparison."""
+    return meta.generation, replace(action, because="")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -98,6 +99,9 @@ def test_a_refused_request_is_held_back_ever_longer_and_a_changed_one_is_made_at
     held.note(META, pod("b"), "Pod x", refused)
     now_s += 1
     assert held.held(META, pod("b"), "Pod x") is None, "its pauses begin anew"
+    held.note(META, pod("b"), "Pod x", refused)
+    edited = replace(META, generation=META.generation + 1)
+    assert held.held(edited, pod("b"), "Pod x") is None, "an old answer must not fail a new generation"
     held.granted(META, "Pod x")
     assert held.held(META, pod(), "Pod x") is None
 

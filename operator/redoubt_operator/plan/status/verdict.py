@@ -12,7 +12,7 @@ work such as a certificate renewal does not change the verdict.
 from collections.abc import Sequence
 from typing import Final
 
-from redoubt_operator.model.actions import DeletePod, RaiseLease, RecordEvent, SetConfig
+from redoubt_operator.model.actions import ApplyObject, DeletePod, RaiseLease, RecordEvent, SetConfig
 from redoubt_operator.model.blocker_type import Priority
 from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.condition_type import FALSE, TRUE, Condition
@@ -56,6 +56,8 @@ def _stalled(view: ClusterView, draft: Draft) -> Condition:
     changes = [one for one in draft.actions if isinstance(one, SetConfig)]
     relieved = {one.shard for one in changes if not WITHOUT_FILES.isdisjoint(one.directives)}
     repairing = {one.shard for one in draft.actions if isinstance(one, DeletePod)}
+    # A crashed Pod is deleted in the reconcile after its redis.conf has changed.
+    applied = {one.manifest["kind"] for one in draft.actions if isinstance(one, ApplyObject)}
     # The headroom is measured against the limits in force. A resize that fails has its own blocker.
     is_resizing = bool(view.pods_resizable) or any("maxmemory" in dict(one.directives) for one in changes)
     lasting = (
@@ -63,6 +65,7 @@ def _stalled(view: ClusterView, draft: Draft) -> Condition:
         for one in draft.blockers
         if one.reason.type.priority is not Priority.MEMBER or one.shard not in repairing
         if one.reason not in SAVE_FAILS or one.shard not in relieved
+        if one.reason is not BlockerReason.CONTAINER_CRASHES or "ConfigMap" not in applied
         if one.reason is not BlockerReason.NO_HEADROOM or not is_resizing
     )
     stalling = next((one for one in lasting if one.is_stalling), None)

@@ -109,6 +109,27 @@ def test_new_pods_whose_cause_of_crashing_was_corrected_are_replaced_at_once():
     world.converge()
 
 
+@pytest.mark.parametrize(
+    ("change", "stalls"),
+    [
+        ({"topology": "Replicated"}, False),
+        ({"persistence": {"mode": "aof"}}, False),
+        ({"resources": {"limits": {"memory": "1Gi"}}}, False),
+        ({"monitor": {"intervalSeconds": 20}}, True),
+    ],
+)
+def test_a_crash_does_not_fail_a_commit_that_changes_how_the_server_starts(change, stalls):
+    world = World({**SMALL, "shards": 1, "storage": {"size": "1Gi"}})
+    world.reconcile()
+    for name in list(world.hosts):
+        crash(world, name)
+    world.reconcile()
+    assert world.condition("Stalled") == "True"
+    world.edit(**change)
+    world.reconcile()
+    assert world.condition("Stalled") == str(stalls)
+
+
 @pytest.mark.parametrize(("storage", "replaced"), [({"size": "1Gi"}, ["demo-0-0"]), (None, [])])
 def test_a_lone_master_whose_redis_conf_was_corrected_is_replaced_only_if_its_data_stay(storage, replaced):
     world = running({**LONE, "storage": storage} if storage else LONE)
