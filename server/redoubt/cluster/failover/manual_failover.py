@@ -8,7 +8,8 @@ marks a PING as an order. A frozen process or a partition can delay an order unt
 replica therefore pings the master, and obeys only if the PONG shows that writes are still paused.
 
 Both sides give up after `cluster-manual-failover-timeout`, and an ordered replica after two seconds. The
-master then resumes writes. FORCE does not wait for the master, and TAKEOVER does not wait for votes either.
+master then resumes writes. It confirms no order in the last two seconds of its pause, so that the replica
+gives up first. FORCE does not wait for the master, and TAKEOVER does not wait for votes either.
 
 Source: CLUSTER FAILOVER in the Redis documentation.
 """
@@ -28,7 +29,7 @@ from redoubt.cluster.model.nodes import ClusterNode
 from redoubt.cluster.model.topology import Topology
 from redoubt.cluster.wire import messages
 from redoubt.cluster.wire.messages import Message
-from redoubt.config.safety_timers import SWITCHOVER_MS
+from redoubt.config.safety_timers import FOREVER_MS, REPEAT_MS, SWITCHOVER_MS
 from redoubt.state.server import ServerState
 
 # As in Redis: the master pauses for at most twice the failover timeout.
@@ -53,6 +54,7 @@ class ManualFailover:
         self.deadline_ms = 0  # 0 if no failover is in progress
         # On the master: the replica that will take over.
         self.successor: ClusterNode | None = None
+        self._confirms_until_ms = FOREVER_MS  # On the master: the end of the confirmations of its order.
         # On the replica: the master's final offset, or -1 if not received yet.
         self.final_offset = -1
         # When an order arrived that the master has not confirmed yet, or 0.
@@ -189,6 +191,8 @@ class ManualFailover:
         if not replica.is_redoubt:
             return False
         self._pause_for(replica, now_ms)
+        pause_ms = self.deadline_ms - now_ms
+        self._confirms_until_ms = now_ms + max(pause_ms - SWITCHOVER_MS - REPEAT_MS, pause_ms // 2)
         self.gossip.ping(replica, now_ms, messages.PING, messages.MARK_SUCCEED)
         return True
 
@@ -211,6 +215,8 @@ class ManualFailover:
             log.warning("Manual failover timed out.")
             self.cancel()
             return
+        if now_ms >= self._confirms_until_ms:
+            self.bus.is_paused_for_failover = False
         if self.successor is not None and not self.successor.ping_sent_ms:
             self.gossip.ping(self.successor, now_ms)
         self.check_offset(now_ms)
@@ -238,6 +244,7 @@ class ManualFailover:
             pauses.unpause(self.state, PAUSE_REASON)
         self.deadline_ms = 0
         self.successor = None
+        self._confirms_until_ms = FOREVER_MS
         self.final_offset = -1
         self.ordered_ms = 0
         self.bus.is_paused_for_failover = False
