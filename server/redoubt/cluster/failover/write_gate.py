@@ -28,7 +28,7 @@ from redoubt.cluster.bus.gossip import Gossip
 from redoubt.cluster.failover.late_replies import LateReplies
 from redoubt.cluster.failover.witness_lease import WitnessLease
 from redoubt.cluster.model.topology import Topology
-from redoubt.command_table.declare import MAY_REPLICATE, WRITE
+from redoubt.command_table.declare import MAY_REPLICATE, READONLY, WRITE
 from redoubt.config.safety_timers import FOREVER_MS, REPEAT_MS, majority_lease_ms, probe_ms, stall_ms
 from redoubt.state.server import ServerState, Session
 
@@ -89,7 +89,7 @@ class WriteGate:
 
     def stops(self, ctx: Session, flags: int) -> bool:
         """Return whether a command must wait. A blocked command stays blocked, because of the pause."""
-        if not flags & (WRITE | MAY_REPLICATE) or ctx.is_atomic:
+        if not flags & self._guarded_flags() or ctx.is_atomic:
             return False
         is_closed = self.close_if_expired(self.state.now_ms)
         if is_closed or ctx.is_blocked:
@@ -98,6 +98,13 @@ class WriteGate:
             return False
         self.lease.check_exits(self.state.now_ms)
         return True
+
+    def _guarded_flags(self) -> int:
+        """Replicas confirm the reads of a synchronous master. If its roster needs none, this gate must."""
+        replication = self.state.replication
+        quorum = replication.quorum
+        is_alone = replication.synchronous.is_on and quorum is not None and not quorum.replicas_needed()
+        return WRITE | MAY_REPLICATE | (READONLY if is_alone else 0)
 
     def check_replies(self, now_ms: int) -> None:
         """Hold the replies to writes that have reached the replicas' links after the deadline.
