@@ -115,8 +115,10 @@ def next_master(
         f"Promoting Pod {candidate.pod.name}, the most up-to-date replica, because the master of shard "
         f"{shard.index} {state}."
     )
-    if shard.is_synchronous and death and shard.is_complete and waited_s * 1000 >= NODE_TIMEOUT_MS:
-        # Voters silently refuse a replica outside the roster. An assignment gets a proof or a reason.
+    may_be_barred = shard.is_synchronous or candidate.node_id in view.tie_breaker.excluded_ids
+    if may_be_barred and death and shard.is_complete and waited_s * 1000 >= NODE_TIMEOUT_MS:
+        # Voters silently refuse a replica outside the roster, and an excluded replica never stands. An
+        # assignment succeeds or gets a reason.
         return Assign(candidate, because)
     if not missing:
         return Elect(candidate, because, view.tie_breaker.version if is_fenced else 0)
