@@ -139,6 +139,8 @@ class Report:
     copy: Copy | None = None
     departure: Departure | None = None
     empty_start: EmptyStart | None = None
+    departures: tuple[Departure, ...] = ()
+    """The recorded departures, for new shards. Only the owner of slot 0 reports them."""
 
 
 @dataclass(frozen=True, slots=True)

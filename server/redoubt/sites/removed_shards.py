@@ -51,6 +51,11 @@ def record_departures(site: Site, directory: Directory) -> None:
             site.write(replace(record, departures=departures, recipients=()))
 
 
+def earlier_departures(directory: Directory) -> tuple[Departure, ...]:
+    """Return the departures for a new shard, to which the standby of a removed namesake will connect."""
+    return next((one.departures for _, one in directory.others() if one.departures), ())
+
+
 def is_superseded(site: Site, slots: SlotFollower) -> bool:
     """Return whether other shards of this standby have newer data for every slot that this shard had."""
     record = site.record
@@ -60,12 +65,13 @@ def is_superseded(site: Site, slots: SlotFollower) -> bool:
 
 
 def has_stranded_keys(site: Site) -> bool:
-    """Return whether this shard has missed a whole term, in which other shards got slots of its data.
+    """Return whether other shards have got slots of this shard's data, and its stream has not confirmed that.
 
-    Those shards may lack the writes here, and a writer deletes the keys of slots that it does not own.
+    Those shards lack the writes here that the former primary had lost, or never received. A writer deletes
+    the keys of slots that it does not own.
     """
     record, term = site.record, site.term
-    if record is None or term is None or record.term.epoch >= term.epoch - 1:
+    if record is None or term is None or record.term.epoch >= term.epoch:
         return False
     return site.has_keys and record.slots & ~site.topology.myself.slots != 0
 

@@ -361,4 +361,5 @@ class Sites(SitesHook):
         departure = removed_shards.own_departure(site)
         empty_start = record.empty_start if record is not None and has_claim else None
         claim = (site.name, site.shard(), site.term, slots, rank)
-        return Report(*claim, ready_for, is_drained, self._copy, departure, empty_start)
+        departures = record.departures if record is not None and slots & 1 else ()
+        return Report(*claim, ready_for, is_drained, self._copy, departure, empty_start, departures)

@@ -287,7 +287,8 @@ class Transitions:
         written = replace(written, origin=origin, inherited_ms=inherited_ms, inherited=inherited)
         if record is None and not site.has_keys:
             written = replace(written, empty_start=EmptyStart(written.slots, written.rank()))
-        site.write(replace(written, awaited_site=awaited, departures=record.departures if record else ()))
+        departures = record.departures if record else removed_shards.earlier_departures(self.directory)
+        site.write(replace(written, awaited_site=awaited, departures=departures))
         site.cluster.migrations.sweeper.add_foreign()
         if record is not None and record.term.primary != site.name:
             site.state.persistence.outdate_file()  # The file still has the record of a standby.
