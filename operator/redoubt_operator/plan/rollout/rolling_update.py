@@ -322,7 +322,9 @@ def _never_synced_member(view: ClusterView, shard: Shard, wanted: int) -> Server
         return None
     for one in shard.staying:
         if one is not master and is_outdated(view, one) and one.status is not None and not one.status.synced:
-            return one
+            # A former master that is about to sync may be the last member that can save.
+            can_relieve = master.refuses_writes_for_disk and not one.refuses_writes_for_disk
+            return None if can_relieve and one.status.data_epoch else one
     return None
 
 
