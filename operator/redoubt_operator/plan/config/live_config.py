@@ -18,7 +18,7 @@ from redoubt_operator.plan.config.container_limit import sized_for, with_sizes
 from redoubt_operator.plan.config.directive_values import is_applied, size_bytes
 from redoubt_operator.plan.config.ignored_directives import ignored_directive
 from redoubt_operator.plan.config.leaving_cache import leaving_maxmemory
-from redoubt_operator.plan.config.member_memory import data_bytes
+from redoubt_operator.plan.config.member_memory import data_bytes, exceeds_by_far
 from redoubt_operator.plan.config.original_values import values_to_restore
 from redoubt_operator.plan.core.conditions import CACHE_POLICIES, age_s, previous_condition
 from redoubt_operator.plan.core.draft import WAITING_S, Blocker, Draft, target
@@ -222,10 +222,15 @@ def _admitted_maxmemory(spec: ClusterSpec, view: ClusterView, server: Server, li
     A quota goes to the first Pods that ask for it. After a restart, any shard may therefore get the earlier
     limit, and its data must still fit. Memory that already holds data is not taken back.
     """
-    held_limit = min(limit, view.memory_limit_held or limit)
-    own, held = maxmemory_for(spec, limit), maxmemory_for(spec, held_limit)
-    current = None if isinstance(server.config, Unknown) else size_bytes(server.config.get("maxmemory", ""))
-    return own if data_bytes(server) > held and (current or own) > held else held
+    own, held, asked = (
+        maxmemory_for(spec, min(limit, one or limit))
+        for one in (limit, view.memory_limit_held, memory_limit_bytes(spec))
+    )
+    config = {} if isinstance(server.config, Unknown) else server.config
+    current = size_bytes(config.get("maxmemory", "")) or own
+    if current <= asked and not exceeds_by_far(data_bytes(server), asked):
+        held = min(held, asked)  # After a revert, a larger Pod must not grow while it awaits its replacement.
+    return own if data_bytes(server) > held and current > held else held
 
 
 def _is_reported(view: ClusterView, name: str, value: str) -> bool:

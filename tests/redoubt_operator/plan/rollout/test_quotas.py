@@ -233,6 +233,18 @@ def test_an_autoscaled_limit_that_the_quota_admits_in_part_leaves_room_for_every
     assert "previousMemory" not in world.status["autoscaling"]
 
 
+@pytest.mark.parametrize(("data_mib", "grows"), [(1, False), (155, False), (200, True)])
+def test_the_revert_of_a_stopped_resize_lets_no_shard_outgrow_the_earlier_limit(data_mib, grows):
+    world = Limited(2 * 256 + 128, shards=2, replicasPerShard=0)
+    world.edit(**CHANGES["memory"])
+    world.run()
+    world.edit(resources=BASE["resources"])
+    world.run(1)
+    world.data_mib = data_mib  # A restart can load more data than the maxmemory in redis.conf.
+    world.run()
+    assert (max(maxmemory_mib(world)) > 153) == grows
+
+
 @pytest.mark.parametrize(("data_mib", "is_lowered"), [(100, True), (160, False)])
 def test_a_stopped_resize_takes_back_only_memory_that_is_unused(data_mib, is_lowered):
     world = Limited(2 * 256 + 128, shards=2, replicasPerShard=0)
