@@ -89,6 +89,7 @@ class Disturbances:
         self.world = cluster.world
         self.history: list[Disturbance] = []
         self.changed_ms = self.world.now_ms
+        self._unmanaged_ms = 0
         self._frozen: set[str] = set()
         self._held: set[Placed] = set()
         self._takeover_ms = 0  # When the next leader starts, or 0.
@@ -125,8 +126,10 @@ class Disturbances:
         """Mark the ended disturbances as settled if the cluster has recovered."""
         now_ms = self.world.now_ms
         pending = [one for one in self.unsettled() if not one.drift_percent]
-        is_over = pending and all(one.ended_ms + SETTLE_MS <= now_ms for one in pending)
-        if is_over and self.is_operator_working() and self.cluster.has_recovered():
+        if not self.is_operator_working():
+            self._unmanaged_ms = now_ms  # Clients reach a replaced master until the operator has returned.
+        ends_ms = [self._unmanaged_ms, *[one.ended_ms for one in pending]]
+        if pending and max(ends_ms) + SETTLE_MS <= now_ms and self.cluster.has_recovered():
             for one in pending:
                 one.settled_ms = now_ms
             self.cluster.finish_change()
