@@ -48,7 +48,7 @@ class BrokenRule:
 
 RULES: Final = (
     # The write gate and the lease.
-    BrokenRule("scripts-pass-the-gate", GATE, "flags & (WRITE | MAY_REPLICATE) or", "flags & WRITE or"),
+    BrokenRule("scripts-pass-the-gate", GATE, "return WRITE | MAY_REPLICATE |", "return WRITE |"),
     BrokenRule("late-replies-leave", GATE, "late.hold()", "pass", seed=1738),
     BrokenRule("held-replies-survive-a-demotion", GATE, "if myself.is_replica:\n", "if False:\n", seed=1738),
     BrokenRule(
@@ -322,8 +322,8 @@ CHANGE_RULES: Final = (
     BrokenRule(
         "an-added-member-needs-no-room",
         PLAN + "rollout/rolling_update.py",
-        "return needs_volume or _is",
-        "return True or _is",
+        "return needs_volume or (not",
+        "return True or (not",
         seed=3_000_096,
     ),
     BrokenRule(
