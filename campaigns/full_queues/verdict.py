@@ -2,10 +2,10 @@
 
 A producer with its own user cannot take the workers' room, so Redoubt must lose no job at all.
 
-A producer that shares its IP address and its user with a worker fills that room too. Both servers then lose
-jobs at random, and Redoubt accepts more jobs before it is full. The verdict therefore compares the lost
-shares of the accepted jobs. Jobs are lost in bursts, so Redoubt fails only if each of its trials is worse
-than each trial of Redis. With four rounds, that happens to equal servers in one of 495 comparisons.
+A producer that shares its IP address and its user with a worker takes a part of that room. The verdict then
+compares the numbers of lost jobs, however many each server has accepted. Jobs are lost in bursts, so Redoubt
+fails only if each of its trials is worse than each trial of Redis. With four rounds, that happens to equal
+servers in one of 495 comparisons.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ def failure(trials: Trials) -> str:
         return "the worker stalls on Redoubt, although the producer has its own user"
     if totals(trials.separate_users)[0]:
         return "Redoubt loses jobs, although the producer has its own user"
-    is_always_worse = min(map(_lost_share, trials.one_user)) > max(map(_lost_share, trials.redis))
+    is_always_worse = min(one.lost for one in trials.one_user) > max(one.lost for one in trials.redis)
     if is_always_worse and _is_significant(trials.one_user, trials.redis):
         return "Redoubt loses more jobs than Redis"
     return ""
@@ -45,13 +45,9 @@ def totals(outcomes: Sequence[Outcome]) -> tuple[int, int]:
     return sum(one.lost for one in outcomes), sum(one.accepted for one in outcomes)
 
 
-def _lost_share(outcome: Outcome) -> float:
-    return outcome.lost / outcome.accepted
-
-
 def _is_significant(redoubt: Sequence[Outcome], redis: Sequence[Outcome]) -> bool:
-    """Apply a one-sided test of two proportions."""
-    (lost, accepted), (other_lost, other_accepted) = totals(redoubt), totals(redis)
-    pooled = (lost + other_lost) / (accepted + other_accepted)
-    error = math.sqrt(pooled * (1 - pooled) * (1 / accepted + 1 / other_accepted))
-    return lost / accepted - other_lost / other_accepted > ERRORS_MAX * error
+    """Apply a one-sided test of two Poisson rates, the lost jobs per trial."""
+    (lost, _), (other_lost, _) = totals(redoubt), totals(redis)
+    pooled = (lost + other_lost) / (len(redoubt) + len(redis))
+    error = math.sqrt(pooled * (1 / len(redoubt) + 1 / len(redis)))
+    return lost / len(redoubt) - other_lost / len(redis) > ERRORS_MAX * error

@@ -29,6 +29,10 @@ def test_a_loss_fails_unless_redis_loses_about_as_much(separate_users, one_user,
     assert bool(failure(Trials(losing(*separate_users), losing(*one_user), losing(*redis)))) == fails
 
 
+def test_more_accepted_jobs_excuse_no_loss():
+    assert failure(Trials([GOOD], [replace(GOOD, accepted=1_250, lost=140)], losing(52, 58)))
+
+
 @pytest.mark.parametrize("flaw", [{"fullness": 0.9}, {"refused": 1}, {"accepted": 4}])
 @pytest.mark.parametrize("place", Trials._fields)
 def test_a_server_that_no_queue_has_filled_fails(flaw, place):

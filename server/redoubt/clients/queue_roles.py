@@ -5,15 +5,19 @@ chain. A refusal of that push loses the job. The connection is not enough either
 another one. A client, which is an IP address with an ACL user, is therefore a worker while one of its
 connections has taken a job.
 
-A producer that shares both with a worker fills the workers' room too. The server then has one limit for all
-writes, as Redis has. The exception is a connection that was refused while its client was no worker.
+A producer can share both with a worker. But a worker puts back at most the jobs that it takes, and a producer
+fills a server only by adding more. A connection that takes no jobs therefore gets half of the workers' room
+while its pushes outnumber the takes of its client. A connection that was refused while its client was no
+worker gets none.
 
-`redoubt.dispatch.admission` asks `is_worker`.
+`redoubt.dispatch.admission` asks `room_divisor`.
 """
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
+
+from redoubt.hooks.dataset import NEWCOMER_ROOM, OUTPACING_ROOM, WHOLE_ROOM, Worker
 
 if TYPE_CHECKING:
     from redoubt.state.server import Session
@@ -24,38 +28,54 @@ UNKNOWN: Final = 0
 HAS_PUSHED: Final = 1
 PRODUCER: Final = 2
 CONSUMER: Final = 3
+# The value of `Session.takes_spent` while the connection's last push, if any, has found room.
+NONE_SPENT: Final = -1
 
 
-def is_worker(ctx: Session) -> bool:
-    """Return whether a connection may write into the room for workers."""
+def room_divisor(ctx: Session) -> int:
+    """Return which fraction (1/N) of the room for workers a connection may fill."""
     if ctx.queue_role >= PRODUCER:
-        return ctx.queue_role == CONSUMER
-    return _client_of(ctx) in ctx.state.maintenance.consumer_counts
+        return WHOLE_ROOM if ctx.queue_role == CONSUMER else NEWCOMER_ROOM
+    worker = ctx.state.maintenance.workers.get(_client_of(ctx))
+    if worker is None:
+        return NEWCOMER_ROOM
+    return WHOLE_ROOM if ctx.takes_spent < worker.takes else OUTPACING_ROOM
 
 
-def note_consumer(ctx: Session) -> None:
-    """Note that a connection takes jobs."""
+def note_take(ctx: Session) -> None:
+    """Note that a command or a script of this connection takes jobs."""
+    workers = ctx.state.maintenance.workers
     if ctx.queue_role != CONSUMER:
-        counts = ctx.state.maintenance.consumer_counts
         ctx.queue_role, ctx.consumer_name = CONSUMER, _client_of(ctx)
-        counts[ctx.consumer_name] = counts.get(ctx.consumer_name, 0) + 1
+        workers.setdefault(ctx.consumer_name, Worker()).consumers += 1
+    workers[ctx.consumer_name].takes += 1
 
 
 def note_push(ctx: Session, is_refused: bool) -> None:
-    """Note that a connection has tried to add a job."""
+    """Note that a connection has tried to add a job with a command."""
     if ctx.queue_role == UNKNOWN:
         ctx.queue_role = HAS_PUSHED
-    elif is_refused and ctx.queue_role == HAS_PUSHED and not is_worker(ctx):
+    elif is_refused and ctx.queue_role == HAS_PUSHED and room_divisor(ctx) == NEWCOMER_ROOM:
         ctx.queue_role = PRODUCER
+
+
+def count_push(ctx: Session, is_full: bool) -> None:
+    """Count a push against the client's takes. A refused one counts too, or a producer would catch up."""
+    if not is_full:
+        ctx.takes_spent = NONE_SPENT
+    elif ctx.takes_spent != NONE_SPENT:
+        ctx.takes_spent += 1
+    elif (worker := ctx.state.maintenance.workers.get(_client_of(ctx))) is not None:
+        ctx.takes_spent = worker.takes
 
 
 def leave(ctx: Session) -> None:
     """Forget a closed connection."""
     if ctx.queue_role == CONSUMER:
-        counts = ctx.state.maintenance.consumer_counts
-        counts[ctx.consumer_name] -= 1
-        if not counts[ctx.consumer_name]:
-            del counts[ctx.consumer_name]
+        workers = ctx.state.maintenance.workers
+        workers[ctx.consumer_name].consumers -= 1
+        if not workers[ctx.consumer_name].consumers:
+            del workers[ctx.consumer_name]
         ctx.queue_role = UNKNOWN
 
 

@@ -57,6 +57,7 @@ from redoubt.command_table.gates import (
     GATE_TRACKING,
 )
 from redoubt.dispatch.request_memory import unit_bytes
+from redoubt.hooks.dataset import NEWCOMER_ROOM
 from redoubt.hooks.memory import UNCHECKED_BYTES
 from redoubt.resp.replies import NO_REPLY, QUEUED, CommandError, ErrorReply, Reply
 from redoubt.state import wait_reasons
@@ -261,7 +262,7 @@ def write_refusal(ctx: Session, row: Row, argv: list[bytes], gates: int, flags: 
     """Check the conditions that stop writes: maxmemory, disk errors, min-replicas and the replica role."""
     if gates & GATE_MEMORY:
         if flags & CONSUMES:
-            queue_roles.note_consumer(ctx)
+            queue_roles.note_take(ctx)
         if flags & DENYOOM and not _has_room(ctx, row, argv, flags):
             return memory_refusal(ctx.state)
     if gates & GATE_OVERFULL:
@@ -279,8 +280,10 @@ def write_refusal(ctx: Session, row: Row, argv: list[bytes], gates: int, flags: 
 def _has_room(ctx: Session, row: Row, argv: list[bytes], flags: int) -> bool:
     if flags & ENQUEUES:
         note_queue(ctx, row, argv)
-    has_room = ctx.state.maintenance.has_room() or may_drain(ctx, ctx, row, argv, flags)
+    is_full = not ctx.state.maintenance.has_room()
+    has_room = not is_full or may_drain(ctx, ctx, row, argv, flags)
     if flags & ENQUEUES:
+        queue_roles.count_push(ctx, is_full)
         queue_roles.note_push(ctx, not has_room)
     return has_room
 
@@ -301,9 +304,12 @@ def may_drain(client: Session, ctx: Session, row: Row, argv: list[bytes], flags:
     maintenance = ctx.state.maintenance
     if flags & DRAINS:
         return maintenance.has_room_to_drain()
-    if maintenance.has_producers and queue_roles.is_worker(client):
-        return maintenance.has_room_for_workers(is_known=True)
-    return not _extends_queue(ctx, row, argv) and maintenance.has_room_for_workers(is_known=False)
+    if not maintenance.has_producers:
+        return False
+    divisor = queue_roles.room_divisor(client)
+    if divisor == NEWCOMER_ROOM and _extends_queue(ctx, row, argv):
+        return False
+    return maintenance.has_room_for_workers(divisor)
 
 
 def _extends_queue(ctx: Session, row: Row, argv: list[bytes]) -> bool:

@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from redoubt.statistics.growth import Growth
 from redoubt.statistics.hit_ratio_curve import HitRatioCurve
@@ -17,6 +17,22 @@ if TYPE_CHECKING:
     from redoubt.data.types.hash import Hash
     from redoubt.data.types.value import Value
     from redoubt.resp.replies import ErrorReply
+
+# The fractions (1/N) of the room for workers that a connection may fill.
+WHOLE_ROOM: Final = 1
+# For a connection of a worker that pushes more jobs than the worker takes, as a producer on its host does.
+OUTPACING_ROOM: Final = 2
+# A new worker registers before it takes a job. Any other client can use up this part, so the rest must hold
+# all jobs that the workers have taken at one time.
+NEWCOMER_ROOM: Final = 4
+
+
+class Worker:
+    """A client that takes jobs from a queue. See `redoubt.clients.queue_roles`."""
+
+    def __init__(self) -> None:
+        self.consumers = 0  # its open connections that have taken a job
+        self.takes = 0
 
 
 class MaintenanceHook:
@@ -31,8 +47,7 @@ class MaintenanceHook:
         self.is_expiring_locally = False
         # Whether a client has added to a queue since the dataset was last well below maxmemory.
         self.has_producers = False
-        # The open connections that have taken a job, by client (`redoubt.clients.queue_roles`).
-        self.consumer_counts: dict[bytes, int] = {}
+        self.workers: dict[bytes, Worker] = {}  # by IP address and user
         self.hit_ratio_curve = HitRatioCurve()
         self.growth = Growth()
         self.slot_load = SlotLoad()
@@ -49,8 +64,8 @@ class MaintenanceHook:
         """Return whether a command with the flag DRAINS may run although `has_room` is False."""
         return True
 
-    def has_room_for_workers(self, is_known: bool) -> bool:
-        """Return whether a known or a possible worker may write although `has_room` is False."""
+    def has_room_for_workers(self, divisor: int) -> bool:
+        """Return whether this fraction (1/N) of the room for workers is not full yet."""
         return True
 
     def expire_fields(

@@ -58,9 +58,6 @@ NEAR_SHARE: Final = 32
 OUTRUN_SHARE: Final = 8
 # Workers may exceed maxmemory by this fraction (1/N), because a job takes memory before it frees its own.
 DRAIN_SHARE: Final = 16
-# A new worker registers before it takes a job, and gets this fraction (1/N) of the workers' room. Any other
-# client can use up that part, so the rest must hold all jobs that the workers have taken at one time.
-NEWCOMER_SHARE: Final = 4
 # The writes of both can be lasting data, so they take less than half a margin of a replica's hard limit.
 WORKER_SHARE_AT_HARD_LIMIT: Final = 100
 
@@ -183,12 +180,11 @@ class Maintenance(MaintenanceHook):
         is_near = self.evictor.counted_bytes() <= limit_bytes + limit_bytes // DRAIN_SHARE
         return is_near and self.state.memory.can_begin_unit()
 
-    def has_room_for_workers(self, is_known: bool) -> bool:
-        parts = 1 if is_known else NEWCOMER_SHARE
+    def has_room_for_workers(self, divisor: int) -> bool:
         full_bytes = self._full_bytes()
-        limit_bytes = full_bytes + full_bytes // (DRAIN_SHARE * parts)
+        limit_bytes = full_bytes + full_bytes // (DRAIN_SHARE * divisor)
         if accepted := self._accepted_bytes:
-            limit_bytes = min(limit_bytes, accepted + accepted // (WORKER_SHARE_AT_HARD_LIMIT * parts))
+            limit_bytes = min(limit_bytes, accepted + accepted // (WORKER_SHARE_AT_HARD_LIMIT * divisor))
         return self.has_producers and self.evictor.counted_bytes() <= limit_bytes and self.has_room_to_drain()
 
     def _is_nearly_full(self) -> bool:

@@ -291,17 +291,22 @@ class ScriptEngine:
                 return DISK
             if gates & GATE_MIN_REPLICAS:
                 return NO_REPLICAS
-        if flags & CONSUMES:
-            queue_roles.note_consumer(run.caller)
+        if flags & CONSUMES and not run.has_taken:
+            run.has_taken = True
+            queue_roles.note_take(run.caller)
         if flags & ENQUEUES and gates & GATE_MEMORY:
             note_queue(self.session(), row, argv)
         if run.is_out_of_memory and not run.has_written and not run.flags & FLAG_ALLOW_OOM:
             if flags & DENYOOM and not may_drain(run.caller, self.session(), row, argv, flags):
+                queue_roles.count_push(run.caller, is_full=True)
                 return memory_refusal(self.state)
             # As in Redis, a script that begins with a deletion may then write beyond maxmemory. Once such
             # scripts have filled the memory, each further one would be stopped halfway.
             if flags & WRITE and not self.state.memory.can_begin_unit():
                 return atomic_unit.stop(self.state, self.state.memory.refusal("the script").text)
+        if flags & ENQUEUES and not run.has_pushed:
+            run.has_pushed = True
+            queue_roles.count_push(run.caller, run.is_out_of_memory)
         return None
 
     def is_permitted(self, run: ScriptRun, row: Row, argv: list[bytes]) -> bool:

@@ -50,6 +50,7 @@ class ScriptRun:
         self.is_read_only = False
         self.started_ms = 0  # On the monotonic clock.
         self.has_written = False
+        self.has_taken = self.has_pushed = False  # a job, which counts once for the whole script
         self.is_out_of_memory = False  # At the start of the run.
         self.is_timed_out = False
         self.is_killed = False

@@ -258,6 +258,7 @@ class Session(Link):
         self.search_account: Account | None = None  # pays for the query that another node has forwarded
         self.queue_role = 0  # see redoubt.clients.queue_roles
         self.consumer_name = b""
+        self.takes_spent = -1
         self.client_class = CLASS_NORMAL
         self.is_replica = self.is_monitor = False
         self.transaction: Transaction | None = None

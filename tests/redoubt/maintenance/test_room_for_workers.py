@@ -148,6 +148,31 @@ def test_a_refused_producer_stays_refused_when_a_worker_starts_beside_it():
     assert not is_refused(web, "LPUSH", "jobs", "job")
 
 
+PUSHES = [("LPUSH", "jobs"), ("EVAL", "redis.call('INCR', 'id') redis.call('LPUSH', 'jobs', ARGV[1])", 0)]
+
+
+@pytest.mark.parametrize("push", PUSHES, ids=["command", "script"])
+def test_a_producer_beside_a_worker_leaves_it_room_to_put_each_job_back(push):
+    harness = Harness("--maxmemory", str(MAXMEMORY))
+    harness.advance(200)
+    consumer, publisher, producer = (harness.connect(f"{WORKER}:{port}") for port in (1, 2, 3))
+    consumer.ask("RPOP", "jobs")
+    for _ in range(100):
+        fill(producer, *push)
+        assert consumer.ask(*SCRIPT, "RPOP", "jobs")
+        fill(producer, *push)
+        assert not is_refused(publisher, *push, VALUE)
+
+
+@pytest.mark.parametrize("push", PUSHES, ids=["command", "script"])
+def test_a_connection_that_pushes_once_for_each_taken_job_gets_the_whole_room(push):
+    harness, _ = full_server()
+    consumer, publisher = harness.connect(f"{WORKER}:1"), harness.connect(f"{WORKER}:2")
+    while consumer.ask("ZREM", "running", "job") == 0 and not is_refused(publisher, *push, VALUE):
+        pass
+    assert is_refused(consumer, "SET", "lock", 1)
+
+
 def test_a_worker_that_only_adds_jobs_meets_one_limit_for_all_its_writes():
     harness, _ = full_server()
     worker = harness.connect(f"{WORKER}:1")
