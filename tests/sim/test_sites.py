@@ -179,6 +179,20 @@ def test_a_primary_that_lost_its_data_erases_nothing_without_the_override():
     assert get(us) is None
 
 
+def test_a_dead_address_does_not_hide_a_refusal_but_a_lost_site_does():
+    group = filled(shards=1, replicas=0).join()
+    eu, us = group.sites
+    master = us.master_of(0)
+    us.configure(site_members=f"eu={eu.master_of(0)}:6379 eu=10.1.9.9:6379")
+    restart(eu, eu.addresses())
+    wait_for_problem(group, us, "DifferentData")
+    for _ in range(40):
+        group.world.run(250)
+        assert us.status(master)["problem"] == "DifferentData"
+    group.isolate(eu)
+    wait_for_problem(group, us, "Unreachable")
+
+
 def test_an_old_primary_erases_nothing_for_a_promoted_site_that_lost_its_data():
     group = filled(shards=2, replicas=0).join()
     eu, us = group.sites

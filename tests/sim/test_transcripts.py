@@ -30,3 +30,10 @@ def test_a_transcript_has_its_expected_output(path: Path, seed: int) -> None:
 def test_steps_that_once_failed_pass_all_checks(path: Path, seed: int) -> None:
     """The outcome of these races depends on the seed, so the files have no expected output."""
     assert play(steps_of(path.read_text(), seed)).violation is None
+
+
+def test_a_former_primary_reports_the_loss_in_a_shard_that_the_new_primary_never_saw(caplog) -> None:
+    """The runner's check is content with a report for any shard."""
+    caplog.set_level("INFO", "life")
+    play(steps_of((FOLDER / "regressions/lost_writes_are_only_in_an_added_shard.txt").read_text(), 0))
+    assert "had writes that shard 1 no longer serves" in caplog.text

@@ -38,6 +38,15 @@ def judge(site: Site, answer: Answer) -> Verdict:
     return verdict if is_adjacent or verdict is Verdict.CONTAINS else Verdict.UNKNOWN
 
 
+def is_loss(site: Site, verdict: Verdict) -> bool:
+    """Return whether the end of this dataset counts as a loss of acknowledged writes.
+
+    A former primary that never handed over needs a proof. The new primary has none for a shard that was added
+    while their link was down.
+    """
+    return verdict is Verdict.LACKS or (verdict is Verdict.UNKNOWN and site.is_writer)
+
+
 def has_lost_writes(record: Record, source: Record, verdict: Verdict) -> bool:
     """Return whether the primary lacks writes of a related dataset, and no user has accepted that."""
     was_forced = not source.term.previous and not source.term.is_same(record.term)

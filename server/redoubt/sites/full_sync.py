@@ -23,6 +23,7 @@ from redoubt.replication.diverged import DivergedSave
 from redoubt.replication.history import Verdict, parse_history
 from redoubt.replication.sync_receiver import SyncReceiver
 from redoubt.replication.upstream_position import Position
+from redoubt.sites.containment import is_loss
 from redoubt.sites.messages import Answer, Record, decode
 from redoubt.sites.replica_stream import waiting_for
 from redoubt.sites.site import Reason, Site
@@ -85,7 +86,7 @@ class Safeguards:
             if now_ms < self._slots_until_ms:
                 site.report(Reason.WAITING_FOR_SHARD, waiting_for(orphaned))
                 return False
-        if not self.permit_discard(Verdict.UNKNOWN if orphaned and verdict is Verdict.CONTAINS else verdict):
+        if not self.permit_discard(verdict, is_needed=bool(orphaned)):
             return False
         if not self.has_saved_dump and not site.state.log.is_on and not self._do_both_fit(answer.used_bytes):
             dump = self._dump()
@@ -95,13 +96,16 @@ class Safeguards:
             return False
         return True
 
-    def permit_discard(self, verdict: Verdict) -> bool:
-        """Return whether another copy has this dataset. Otherwise begin to save a diverged file."""
+    def permit_discard(self, verdict: Verdict, is_needed: bool = False) -> bool:
+        """Return whether another copy has this dataset. Otherwise begin to save a diverged file.
+
+        `is_needed` means that this site needs the file even if the primary has all its writes.
+        """
         if self.slots.lost_at_primary():
             verdict = Verdict.LACKS
-        if verdict is Verdict.CONTAINS or self._has_saved_diverged:
+        if (verdict is Verdict.CONTAINS and not is_needed) or self._has_saved_diverged:
             return True
-        self._is_loss = verdict is Verdict.LACKS
+        self._is_loss = is_loss(self.site, verdict)
         if self.site.config.diverged_size_max:
             self._diverged = DivergedSave(self.site.replication.replica.diverged_files, self._diverged_saved)
         else:

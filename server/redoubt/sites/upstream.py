@@ -205,7 +205,9 @@ class Upstream(LinkOwner):
         site = self.site
         hello = Hello(site.name, self._source_site, site.term, site.shard(), site.config.site_compression)
         self._call = Call(site, hello, on_end)
-        self._attempts += 1
+        # A refusal needs a person, who must not see the failures of other addresses in its place.
+        if site.problem is None or site.problem.reason is not Reason.DIFFERENT_DATA:
+            self._attempts += 1
         self._call.begin(self._attempts)
 
     def _check_ended(self, call: Call, outcome: Answer | Problem) -> None:

@@ -83,6 +83,7 @@ class Clients:
 
     def __init__(self, cluster: Cluster, journals: list[Journal] | None = None) -> None:
         self.cluster, self.world = cluster, cluster.world
+        self.only_shard: int | None = None
         # Receives each closed connection and each unexpected error.
         self.on_failure: Callable[[str], None] = lambda what: None
         self.random = Random(f"clients {cluster.layout.seed}" + "+" * cluster.layout.site)
@@ -159,7 +160,8 @@ class Clients:
 
         if placed is not None and placed.is_gone:
             return
-        journals = self.journals_of(0 if placed is None else placed.pod.shard)
+        shard = 0 if placed is None else placed.pod.shard
+        journals = self.journals_of(shard) if self.only_shard in (None, shard) else []
         has_service = self.cluster.layout.topology == "Replicated"
         if self.mode == "idle" or self.is_held or not journals or not (placed or has_service):
             again(PAUSE_MS[1], connection)

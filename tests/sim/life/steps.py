@@ -235,7 +235,9 @@ def slow_write(life: Life, step: Step, victim: Placed) -> None:
 
 
 def workload(life: Life, step: Step) -> None:
+    """Set the clients' `mode` and `forms`. With `shard`, the other shards are idle."""
     life.clients.set_workload(step.word("mode", "busy"), step.word("forms", "plain").split(","))
+    life.clients.only_shard = step.number("shard") if "shard" in step.arguments else None
 
 
 # The course of a run.

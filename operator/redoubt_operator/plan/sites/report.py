@@ -93,7 +93,9 @@ _BLOCKERS: Final = {
         "without the data, run that command at this site.",
     ),
     "WaitingForShard": Blocker(
-        BlockerReason.SITE_WAITING_FOR_SHARD, "", "Set spec.shards to the value of the primary site."
+        BlockerReason.SITE_WAITING_FOR_SHARD,
+        "",
+        "Set spec.shards to the value of the primary site. If both are equal, the wait ends by itself.",
     ),
     "SaveFailed": Blocker(
         BlockerReason.SITE_SAVE_FAILED,
