@@ -7,6 +7,7 @@ import pytest
 from redoubt.cluster.commands.managed import status_pairs
 from redoubt.cluster.managed.role import ASSIGNED, AWAITING, RESUMING, ROLE_WAIT_MS, ROLE_WAITS_MS, YIELDING
 from redoubt.cluster.wire import messages
+from redoubt.config.safety_timers import ELECTION_MS
 from redoubt.reports import readiness
 from redoubt.resp.replies import OK, QUEUED, ErrorReply, Reply, encode_command
 from tests.redoubt.cluster.peers import Stage
@@ -203,6 +204,18 @@ def test_a_replica_that_has_not_synced_takes_no_role_unless_it_is_the_newest() -
     assert ask(made, "REDOUBT", "ROLE", "master", "4", "1", "FORCE-NEWEST") == OK
     assert made.cluster.topology.myself.slots == MY_SLOTS
     assert made.cluster.topology.nodes[COPY].slots == 0
+
+
+@pytest.mark.parametrize(("siblings", "waits"), [(0, False), (1, True)])
+def test_an_assignment_gives_way_to_the_election_that_a_returned_master_allows(siblings, waits) -> None:
+    made = stage(f"{'d' * 40} 10.0.0.4:6379@16379 slave {COPY} 0 1 4 connected\n" * siblings + REPLICA)
+    master = made.peers[COPY]
+    master.slots = 0
+    master.say(master.message(messages.PING))
+    made.node.state.replication.is_synced = True
+    assert (ask(made, "REDOUBT", "ROLE", "master", "4", "0") != OK) == waits
+    made.talk(2 * ELECTION_MS)
+    assert ask(made, "REDOUBT", "ROLE", "master", "4", "0") == OK
 
 
 def test_a_replica_follows_by_order_only_a_master_that_it_knows() -> None:

@@ -28,6 +28,8 @@ PING_BYTES: Final = 14
 def note_offset(master: ClusterNode, message: Message, now_ms: int) -> None:
     """Record a message of a master. A restarted master claims no slots, and is not synced while it loads."""
     if not message.slots:
+        if not master.returned_ms:
+            master.restarted_ms = now_ms
         if not master.is_synced or not master.returned_ms:
             master.returned_ms = now_ms
         return

@@ -52,6 +52,7 @@ from redoubt.cluster.model.topology import Topology
 from redoubt.cluster.wire import messages
 from redoubt.cluster.wire.messages import Message
 from redoubt.command_table.gates import GATE_AWAITING, GATE_LOADING
+from redoubt.config.safety_timers import ELECTION_MS
 from redoubt.dispatch import admission
 from redoubt.persist.replay.errors import out_of_sync_error
 from redoubt.resp.replies import OK, ErrorReply, Reply
@@ -331,6 +332,8 @@ class ManagedRole:
             return OK
         slots = self._shard_slots()
         refusal = self._stale(slots, epoch_seen) or self._unsynced(slots, is_newest)
+        if refusal is None and slots and not is_newest:
+            refusal = self._contested(now_ms)
         if refusal is None and slots:
             refusal = prove()
         if refusal is not None:
@@ -384,6 +387,14 @@ class ManagedRole:
         if known > epoch_seen:
             return ErrorReply(b"STALE the slots are held at config epoch %d" % known)
         return None
+
+    def _contested(self, now_ms: int) -> ErrorReply | None:
+        """Refuse while a sibling may win with the vote of a master that the sender saw down."""
+        master = self.topology.myself.master
+        if master is None or len(master.replicas) < 2 or not master.restarted_ms:
+            return None
+        is_recent = now_ms - master.restarted_ms < ELECTION_MS
+        return ErrorReply(b"STALE the master has just restarted, and can vote") if is_recent else None
 
     def _unsynced(self, slots: int, is_newest: bool) -> ErrorReply | None:
         """Refuse an out-of-sync replica, and an unsynced one unless the sender has compared all copies."""

@@ -96,6 +96,7 @@ class ClusterNode:
         self.served_offsets = OffsetTrail()
         self.served_epoch = 0
         self.returned_ms = 0
+        self.restarted_ms = 0  # when that master's new process was first heard
         # Fields from the node's last message.
         self.is_redoubt = False
         self.is_terminating = False
