@@ -20,6 +20,7 @@ from redoubt.cluster.commands.admin import refuse_without_role, slot_of
 from redoubt.cluster.commands.inspection import cluster_of, keyspace_by_slot
 from redoubt.cluster.migration import job as job_state
 from redoubt.cluster.migration.definitions import CATALOG, LIBRARY, apply_definition
+from redoubt.cluster.migration.durability import SAVING
 from redoubt.cluster.migration.job import CANCELLED, mask_of_words
 from redoubt.cluster.migration.manager import IMPORTS_MAX
 from redoubt.cluster.migration.staging import BrokenImport
@@ -371,11 +372,15 @@ def _handle_from_master(cluster: Cluster, word: bytes, argv: list[bytes], now_ms
         migrations.apply_epoch(integer(argv[3]))
         return
     name = argv[3].decode("latin-1")
-    if word in (b"KEYS", b"STREAM"):
+    if word in (b"KEYS", b"STREAM", SAVING):
         arriving = migrations.imports.get(name)
         if arriving is not None and not arriving.job.is_finished:
             try:
-                _apply(arriving, word, argv[4])
+                if word == SAVING:
+                    arriving.staging.finish()
+                    arriving.save.begin()
+                else:
+                    _apply(arriving, word, argv[4])
             except BrokenImport as broken:
                 arriving.drop(str(broken), now_ms)
     elif word == b"ABANDON" and PARTS not in argv[5:]:

@@ -4,7 +4,8 @@ The source may have saved these keys long ago, and deletes them right after the 
 fsyncs its AOF, or writes an RDB file that includes the hidden keys, before the source pauses its writers. A
 node that loads such a file without owning the slots sweeps the keys.
 
-Replicas, and the target of an older source, save right after the transfer instead.
+Replicas, and the target of an older source, save right after the transfer instead. A replica's files include
+the hidden keys from the same offset as its master's. After a crash of the shard, the newest file wins.
 """
 
 from __future__ import annotations
@@ -18,6 +19,8 @@ from redoubt.state.server import ServerState
 
 # The capability to wait until the target has saved the snapshot, and the message that ends the wait.
 SAVED: Final = b"SAVED"
+# Tells the replicas that the master's files now include the hidden keys. An older replica ignores it.
+SAVING: Final = b"SAVING"
 
 
 class ImportSave:
@@ -38,6 +41,12 @@ class ImportSave:
         self._save: BackgroundSave | None = None
         self._is_in_file = False
 
+    def begin(self) -> None:
+        """Include the hidden keys in the next RDB files."""
+        self.has_begun = True
+        self._offset, self._changes_at_begin = self.state.replication.offset, self.staging.change_count
+        self._older = self.dump.background
+
     def advance(self, now_ms: int) -> bool:
         """Return whether the keys are as durable as the configuration promises. May raise BrokenImport.
 
@@ -45,9 +54,7 @@ class ImportSave:
         """
         state, log = self.state, self.state.log
         if not self.has_begun:
-            self.has_begun = True
-            self._offset, self._changes_at_begin = state.replication.offset, self.staging.change_count
-            self._older = self.dump.background
+            self.begin()
             log.sync_soon()
         if not log.is_on:
             return not state.config.save or self._has_saved(now_ms)

@@ -20,7 +20,7 @@ from typing import Final
 from redoubt.clients import holds
 from redoubt.cluster.migration import job as job_state
 from redoubt.cluster.migration.context import Coordinator, MigrationContext
-from redoubt.cluster.migration.durability import SAVED, ImportSave
+from redoubt.cluster.migration.durability import SAVED, SAVING, ImportSave
 from redoubt.cluster.migration.job import MigrationJob, range_words
 from redoubt.cluster.migration.outcome import POLL_MS
 from redoubt.cluster.migration.staging import BUSY_US_MAX, BrokenImport, Staging
@@ -123,8 +123,10 @@ class Import:
     def _send_saved_when_durable(self, now_ms: int) -> None:
         if not self._is_saving():
             return
-        if not self.save.has_begun and (self.staging.is_behind or self.context.sweeper.mask & self.job.mask):
-            return
+        if not self.save.has_begun:
+            if self.staging.is_behind or self.context.sweeper.mask & self.job.mask:
+                return
+            self._feed_replicas(SAVING, [])
         if self.save.advance(now_ms):
             self._owes_saved = False
             self.send(SAVED)
