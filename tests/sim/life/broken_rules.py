@@ -417,7 +417,7 @@ WIDE_RULES: Final = (
     BrokenRule(
         "an-old-primary-saves-no-file",
         SITES + "full_sync.py",
-        "if verdict is Verdict.CONTAINS or self._has",
+        "if (verdict is Verdict.CONTAINS and not is_needed) or self._has",
         "if True or self._has",
         seed=4_000_059,
     ),
