@@ -43,7 +43,8 @@ def _assign(view: ClusterView, shard: Shard, assign: Assign, draft: Draft) -> No
     if assign.needs_slots and candidate.knows_others:
         for server in view.reachable_servers:
             # A node cannot forget itself or its master. Such a node follows the new master later.
-            kept = (server.node_id, server.status and server.status.master_id)
+            # The candidate can be the owner, if it took its first slots after its own reply.
+            kept = (server.node_id, server.status and server.status.master_id, candidate.node_id)
             for owner in shard.owner_ids:
                 if owner not in kept and server.knows(owner) is not None:
                     draft.do(Forget(target(server), owner, because, shard.index))

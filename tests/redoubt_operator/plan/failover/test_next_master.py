@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 import redoubt_operator
-from redoubt_operator.model.actions import AssignMaster, ForceFailover
+from redoubt_operator.model.actions import AddSlots, AssignMaster, ForceFailover, Forget
 from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.observation import MemberStatus, Unknown
 from redoubt_operator.model.tie_breaker import Entry, Record, State, format_record
@@ -20,6 +20,7 @@ from redoubt_operator.plan.core.view_builder import build_view
 from redoubt_operator.plan.failover.next_master import Assign, Decision, Elect, Wait, next_master
 from redoubt_operator.plan.planner import plan
 from redoubt_operator.resource.spec import ClusterSpec
+from tests.redoubt_operator.views import report
 from tests.redoubt_operator.world import World, running
 
 MASTER, REPLICA = "demo-0-0", "demo-0-1"
@@ -45,6 +46,15 @@ def record(world: World, state: State, *pods: str) -> None:
     hosts = [world.hosts[one] for one in pods]
     entries = tuple(Entry(one.disk.node_id, one.pod.name, one.pod.uid, "a", state) for one in hosts)
     world.status = {**world.status, "tieBreaker": format_record(Record(7, entries))}
+
+
+def test_a_master_whose_reply_predates_its_first_slots_is_not_forgotten() -> None:
+    """The members are read one by one, so the others can already name it as the owner."""
+    world = running({"shards": 3, "replicasPerShard": 0})
+    report(world, [MASTER], slots=0)
+    actions = world.reconcile().actions
+    assert any(isinstance(one, AddSlots) for one in actions)
+    assert not any(isinstance(one, Forget) for one in actions)
 
 
 def test_only_one_module_promotes() -> None:
