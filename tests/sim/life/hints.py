@@ -40,6 +40,9 @@ def follow_hints(life: Life) -> None:
             if cluster.wanted.topology == "Replicated":
                 cluster.change(replace(cluster.wanted, topology="Cluster"))
             cluster.edit(shards=len(cluster.members))
+        elif blocker["reason"] == "MoveWaits" and life.standby is not None:
+            follow_standby_hint(life, life.standby)  # Slots do not move into a shard that a standby refuses.
+            continue
         else:
             continue
         life.output.append(f"a person follows the hint of {blocker['reason']}")

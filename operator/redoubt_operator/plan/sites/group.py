@@ -80,5 +80,6 @@ def why_standbys_lack(view: ClusterView, source: Shard, sink: Shard) -> str:
     linked = {name for shard in witnesses for name in standby_lags_ms(shard)}
     ready = {name for name, lag_ms in standby_lags_ms(sink).items() if lag_ms >= 0}
     if lacking := sorted(linked - ready):
-        return f"Site {lacking[0]} does not replicate shard {sink.index} yet. It needs the same spec.shards."
+        advice = "Check its blockers. It needs the same spec.shards."
+        return f"Site {lacking[0]} does not replicate shard {sink.index} yet. {advice}"
     return ""
