@@ -91,6 +91,7 @@ class Follower:
         self._must_copy = False
         self._has_binary_json = False
         self._loss_guard = ownership.LossGuard(self._check_stop)
+        self._last_followed: frozenset[str] = frozenset()
         self._was_released: bool | None = None
         """Whether the target was open to applications when this process first connected."""
         self._foreign_keys = ""
@@ -171,7 +172,7 @@ class Follower:
 
     def _attempt(self) -> dict[str, Any]:
         target = self._connect()
-        target.databases = self.settings.databases
+        target.databases, target.last_followed = self.settings.databases, self._last_followed
         control_key = control_key_of(target)
         try:
             if result := control_key.result_of(self.settings.migration_id):
@@ -193,6 +194,8 @@ class Follower:
                     target.release_members()  # The applications' keys must expire again.
             raise
         finally:
+            if not self._failures:
+                self._last_followed = target.stored_replids()
             self._requests.cancel(Reason.TARGET_UNAVAILABLE, "the connection to the target was lost")
             self.settings.sources.is_cut_off = False
             control_key.disconnect()

@@ -351,6 +351,9 @@ class FollowTarget(targets.TransferTarget):
     """All shards of the target."""
 
     shards: list[TargetShard]
+    last_followed: frozenset[str] = frozenset()
+    """The replication IDs that this process followed last. A target that restarts from an older snapshot
+    has older IDs in its progress keys, and the source remembers only two."""
 
     def prepare(self) -> bool:
         """Turn on `import-mode` on the masters. Return False if a master lacks the directive."""
@@ -385,9 +388,13 @@ class FollowTarget(targets.TransferTarget):
         """Return the origins in the loaded progress keys."""
         return [shard.stored_origin for shard in self.shards if shard.stored_origin is not None]
 
-    def followed_replids(self) -> set[str]:
+    def stored_replids(self) -> frozenset[str]:
         """Return the source's replication IDs in the loaded progress keys."""
-        return {replid for shard in self.shards for replid in shard.followed_replids()}
+        return frozenset(replid for shard in self.shards for replid in shard.followed_replids())
+
+    def followed_replids(self) -> frozenset[str]:
+        """Return the replication IDs of the source that the target's data came from."""
+        return self.stored_replids() | self.last_followed
 
     def has_positions(self) -> bool:
         """Return whether a loaded progress key has a position in a replication stream."""
