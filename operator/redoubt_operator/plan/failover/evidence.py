@@ -14,6 +14,8 @@ def proof_of_master_death(view: ClusterView, shard: Shard) -> str:
     owner_ids = shard.owner_ids
     # A restart ends only the term that the status has recorded. The new process may have won a later one.
     has_later_term = 0 < shard.last_master_epoch < shard.epoch_seen
+    # A Pod without a volume has a new node ID, so the ID that the status recorded earlier rules out nothing.
+    is_owner_unknown = has_later_term and not any(one.node_id in owner_ids for one in shard.servers)
     for server in shard.unreachable:
         was_restarted = (
             not has_later_term
@@ -22,7 +24,7 @@ def proof_of_master_death(view: ClusterView, shard: Shard) -> str:
         )
         if _has_exited(view, server):
             return f"Pod {server.pod.name} refuses connections, and its replicas have lost their link"
-        if not was_restarted and (not server.node_id or server.node_id in owner_ids):
+        if not was_restarted and (is_owner_unknown or not server.node_id or server.node_id in owner_ids):
             return ""
     for server in shard.servers:
         if server.node_id in owner_ids and server.is_idle_master and server.status and server.status.imports:
