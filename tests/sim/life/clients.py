@@ -52,6 +52,7 @@ class Connection:
         self.process = self.world.processes[cluster.host(address)]
         self.needs_library = False
         self.was_master = False  # when the last write was sent
+        self.sent_ms = 0  # of the last pipeline
         self._decoder = ReplyDecoder()
         self._replies: list[Reply] = []
         self._count = 0
@@ -61,6 +62,7 @@ class Connection:
     def send(self, commands: list[Command], on_replies: OnReplies) -> None:
         """Call `on_replies` with all replies, or with None if the connection closes first."""
         self._replies, self._count, self._on_replies = [], len(commands), on_replies
+        self.sent_ms = self.world.now_ms
         self.world.send(self.end, b"".join(map(encode_command, commands)))
 
     def close(self) -> None:
@@ -84,8 +86,8 @@ class Clients:
     def __init__(self, cluster: Cluster, journals: list[Journal] | None = None) -> None:
         self.cluster, self.world = cluster, cluster.world
         self.only_shard: int | None = None
-        # Receives each closed connection and each unexpected error.
-        self.on_failure: Callable[[str], None] = lambda what: None
+        # Receives each closed connection and each unexpected error, with the time of the request.
+        self.on_failure: Callable[[str, int], None] = lambda what, sent_ms: None
         self.random = Random(f"clients {cluster.layout.seed}" + "+" * cluster.layout.site)
         count = MOVING_JOURNALS if cluster.layout.reshards else cluster.shards
         width = SLOTS // count
@@ -290,7 +292,7 @@ class Clients:
         # A standby site and a former master of the Replicated topology close direct clients on purpose.
         is_own = connection.address.startswith(self.cluster.invariants.prefix)  # and no migration's source
         if is_own and (connection.end.address == CONTROL_PLANE or connection.was_master):
-            self.on_failure(f"{connection.address} {what}")
+            self.on_failure(f"{connection.address} {what}", connection.sent_ms)
 
 
 def _is_ok(reply: Reply) -> bool:

@@ -127,7 +127,7 @@ class Group:
         self._named_ms = 0  # When the last site gets the current value.
         for site in self.sites:
             site.group, site.disturbances.peers = self, [one.disturbances for one in self.sites]
-            site.clients.on_failure = lambda what: None
+            site.clients.on_failure = lambda what, sent_ms: None
         self._sample()
         world.run_until(lambda: not world.turned and self.has_one_primary(), FORM_MS_MAX, "the sites link")
         first.load()

@@ -53,9 +53,9 @@ class Promises:
     def layout(self) -> Layout:
         return self.cluster.layout
 
-    def note_failure(self, what: str) -> None:
-        """Judge a closed connection or an error."""
-        causes = self.disturbances.unsettled()
+    def note_failure(self, what: str, sent_ms: int) -> None:
+        """Judge a closed connection or an error. A server may decide on it some time before it tells."""
+        causes = [one for one in self.disturbances.history if one.settled_ms > sent_ms]
         load_ms = sum(one.step.number("takes") for one in causes if one.effect is Effect.LOAD)
         if self.layout.is_synchronous and load_ms > CONFIRMABLE_MS_MAX:
             return
