@@ -7,7 +7,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from testbed.follow import following, refuses_writes, sentinel_of
+from testbed.follow import following, published, refuses_writes, sentinel_of
 from testbed.ports import free_port
 from testbed.preloaded import server_process
 from testbed.process_cluster import AT_ONCE, address, ask
@@ -22,7 +22,7 @@ def promote(replica: ServerProcess) -> None:
     ask(replica, "SET", "n", 2)
 
 
-@pytest.mark.parametrize("known_as", ["listed", "attached", "attached before a restart"])
+@pytest.mark.parametrize("known_as", ["listed", "attached", "before a restart", "before two restarts"])
 def test_a_promoted_replica_fails_the_cutover_until_the_old_master_follows(known_as: str) -> None:
     with ExitStack() as stack:
         old, new = chain(stack, 2)
@@ -34,7 +34,11 @@ def test_a_promoted_replica_fails_the_cutover_until_the_old_master_follows(known
         follow = stack.enter_context(following(source, target))
         follow.wait_until_close()
         promote(new)
-        if known_as == "attached before a restart":
+        if known_as == "before two restarts":
+            target.kill()  # It has no snapshot, and so forgets the source's servers.
+            target.start()
+            follow.wait_for(lambda: published(target).get("step") == "Following", "the second copy")
+        if known_as.startswith("before"):
             follow.process.kill()
             follow = stack.enter_context(following(source, target))
             follow.wait_until_close()

@@ -83,7 +83,8 @@ class Follower:
         self.log_line = log_line
         self.progress = Progress()
         self.stopped = threading.Event()
-        self.board = StatusBoard(self._details)
+        self._masters = SourceMasters(settings.sources)
+        self.board = StatusBoard(self._details, self._masters.store)
         self._links: dict[str, ReplicationLink] = {}
         self._has_begun = False
         self._has_found_copy = False
@@ -110,7 +111,6 @@ class Follower:
         self._method = "history"
         self._keeps_expired = True
         self._evictions = Evictions()
-        self._masters = SourceMasters(settings.sources)
         self._requests = Requests(self._masters, self._evictions, self.stopped)
 
     def run(self) -> dict[str, Any]:
@@ -475,7 +475,7 @@ class Follower:
             if timers.now("indexes", INDEXES_S):
                 self._copy_indexes(replicator.indexes)
             if timers.now("layout", LAYOUT_S):
-                self._watch_source(control_key, replicator)
+                self._watch_source(replicator)
             if timers.now("reopen", REOPEN_S):
                 requests.settle(control_key, target)
             if timers.now("status", STATUS_S):
@@ -548,7 +548,7 @@ class Follower:
             return None
         return None if streams is None else StreamReplicator(Applier(target, streams, self._refusals))
 
-    def _watch_source(self, control_key: ControlKey, replicator: Replicator) -> None:
+    def _watch_source(self, replicator: Replicator) -> None:
         try:
             layout = self.settings.sources.layout()
         except TransferError:
@@ -556,7 +556,6 @@ class Follower:
         if set(layout) != {source_shard.slots for source_shard in replicator.source_shards}:
             raise FullSyncNeeded("the source has been resharded")
         self._masters.watch(layout, replicator)
-        self._masters.store(control_key)
 
     # The status.
 

@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
+from itertools import chain
 from typing import Final, NamedTuple
 
 from redoubt.follow.control import ControlKey
@@ -42,7 +43,8 @@ class SourceMasters:
         self.sources = sources
         self._seen: dict[str, list[str]] = {}
         """By source shard, the addresses of its present and former masters and replicas."""
-        self._stored: dict[str, list[str]] | None = None
+        self._stored: dict[str, list[str]] = {}
+        """Also has the servers that earlier processes have seen. Only `store` writes it."""
 
     def watch(self, layout: Layout, replicator: Replicator | None = None) -> None:
         """Remember each shard's servers, and move the replicator to the master. Raises TransferError."""
@@ -50,19 +52,19 @@ class SourceMasters:
             master = self.sources.node(layout[shard.slots])
             with suppress(ClusterError), closing(master.client):  # The replicator reports an outage.
                 fields = info_fields(master, "replication")
-                self._add(shard.name, [master.address, *replica_addresses(fields)])
+                self._seen = _merged({shard.name: [master.address, *replica_addresses(fields)]}, self._seen)
                 if replicator is not None and fields.get("role") == "master":
                     replicator.join(number, master)
 
     def store(self, control_key: ControlKey) -> None:
-        """Keep the known servers across restarts. Raises TransferError."""
-        if self._stored is None:
-            self._stored = control_key.source_servers(self.sources.names())
-            for name, addresses in self._stored.items():
-                self._seen[name] = list(dict.fromkeys([*self._seen.get(name, ()), *addresses]))
-        if self._seen != self._stored:
-            control_key.store_source_servers(self.sources.names(), self._seen)
-            self._stored = dict(self._seen)
+        """Keep the known servers across restarts of the tool and of the target. Raises TransferError.
+
+        The status thread calls this too, so that a long copy does not delay it.
+        """
+        found = control_key.source_servers(self.sources.names())
+        self._stored = _merged(self._seen, self._stored, found)
+        if self._stored != found:
+            control_key.store_source_servers(self.sources.names(), self._stored)
 
     def check(self, replicator: Replicator, masters: list[Node], skipped: Collection[str]) -> list[str]:
         """Require that the replicator reads from these masters, and that the source has no other master.
@@ -73,7 +75,7 @@ class SourceMasters:
             require_joined(replicator, number, master)
         followed = [_describe(one) for one in masters]
         listed = [] if self.sources.master_name else self.sources.names()
-        known = dict.fromkeys([*listed, *(one for addresses in self._seen.values() for one in addresses)])
+        known = dict.fromkeys(chain(listed, *_merged(self._seen, self._stored).values()))
         addresses = [one for one in known if one not in {*skipped, *(master.address for master in masters)}]
         with ThreadPoolExecutor(THREADS_MAX) as pool:
             others = dict(zip(addresses, pool.map(self._ask, addresses), strict=True))
@@ -82,9 +84,6 @@ class SourceMasters:
             if other is not None and other.is_master:
                 _refuse_second_master(other, followed, other.address in listed and not is_cluster)
         return [address for address, other in others.items() if other is None]
-
-    def _add(self, name: str, addresses: list[str]) -> None:
-        self._seen[name] = list(dict.fromkeys([*addresses, *self._seen.get(name, ())]))[:SERVERS_MAX]
 
     def _ask(self, address: str) -> _Server | None:
         with suppress(ClusterError, TransferError):
@@ -98,6 +97,14 @@ def require_joined(replicator: Replicator, number: int, master: Node) -> None:
     """Raise TransferError unless the target receives the writes of this master of a source shard."""
     if not replicator.join(number, master):
         raise failed_over(f"the target has not yet received the writes of {master.address}")
+
+
+def _merged(*records: dict[str, list[str]]) -> dict[str, list[str]]:
+    """Join the addresses of each shard. The most recent record comes first."""
+    return {
+        name: list(dict.fromkeys(chain(*(one.get(name, ()) for one in records))))[:SERVERS_MAX]
+        for name in chain(*records)
+    }
 
 
 def _describe(node: Node) -> _Server:

@@ -27,11 +27,14 @@ Status = dict[str, Any]
 class StatusBoard:
     """The last report of the main loop."""
 
-    def __init__(self, details: Callable[[], Status]) -> None:
-        """`details` returns the fields that every step has. Any thread may call it."""
+    def __init__(self, details: Callable[[], Status], on_write: Callable[[ControlKey], None]) -> None:
+        """`details` returns the fields that every step has, and `on_write` stores more before each status.
+
+        Any thread may call them.
+        """
         self.may_write = False
         """Whether the target belongs to redoubt-follow. Until then, the target must stay unchanged."""
-        self._details = details
+        self._details, self._on_write = details, on_write
         self._report: tuple[Status, float] = ({"step": "Starting"}, time.monotonic())
         self._writing = threading.Lock()
         self._written_s = 0.0
@@ -53,6 +56,7 @@ class StatusBoard:
     def write(self, control_key: ControlKey) -> None:
         """Copy the status to the target. Raises TransferError."""
         with self._writing:  # An older status of the other thread must not overwrite the outcome.
+            self._on_write(control_key)
             control_key.write(self.read())
             self._written_s = time.monotonic()
 
