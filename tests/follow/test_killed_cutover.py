@@ -91,6 +91,17 @@ def test_the_next_process_completes_a_cutover_that_may_have_opened_the_target(st
         assert ask(target, "KEYS", "redoubt:follow:*") == []
 
 
+@pytest.mark.parametrize(("step", "may_abandon"), [(AFTER_SEALING, True), (WHILE_OPENING, False)])
+def test_the_hint_reopens_the_source_only_if_the_target_was_never_opened(
+    step: str, may_abandon: bool
+) -> None:
+    with ExitStack() as stack:
+        source, target = (stack.enter_context(server_process(*AT_ONCE)) for _ in range(2))
+        error = kill_cutover(stack, source, target, step).communicate()[1]
+        assert ("min-replicas-to-write 0" in error) == may_abandon
+        assert ("Keep the source closed" in error) != may_abandon
+
+
 def test_a_cutover_is_not_completed_after_someone_has_reopened_the_source() -> None:
     with ExitStack() as stack:
         servers, target = chain(stack, 2), stack.enter_context(server_process(*AT_ONCE))

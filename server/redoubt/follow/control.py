@@ -124,6 +124,10 @@ class ControlKey:
     def propose_verdict(self, name: str, verdict: dict[str, Any]) -> dict[str, Any]:
         """Store a cutover's verdict unless there is one. Return the stored verdict. Raises TransferError."""
         self._execute("HSETNX", CONTROL, VERDICT + name.encode(), json.dumps(verdict))
+        return self.verdict(name)
+
+    def verdict(self, name: str) -> dict[str, Any]:
+        """Return a cutover's verdict, or an empty dict. Raises TransferError."""
         return self._field(VERDICT + name.encode())
 
     def store_verdict(self, request_id: str, verdict: dict[str, Any]) -> None:

@@ -45,6 +45,10 @@ class FenceRecord:
         self.has_outcome = False
         """Whether this object may have stored an outcome, which another process could act on."""
 
+    def may_have_opened_target(self) -> bool:
+        """Return whether applications may already use the target."""
+        return self._control_key.verdict(self.request_id) != REOPEN
+
     def begin(self, request_id: str) -> None:
         """Take over the record, including the servers that an earlier cutover could not reopen."""
         self.request_id = request_id

@@ -22,6 +22,7 @@ from uuid import uuid4
 from redoubt.follow import target_shards
 from redoubt.follow.control import ControlKey, control_key_of, fresh_status
 from redoubt.follow.cutover import PAUSE_TIMEOUT_MS
+from redoubt.follow.fence_record import FenceRecord
 from redoubt.follow.follower import Follower
 from redoubt.follow.health import LAG_S_MAX, age_of, check_health
 from redoubt.follow.settings import Settings
@@ -129,7 +130,13 @@ def _request_cutover(control_key: ControlKey, args: argparse.Namespace) -> dict[
 def _fence_warning(control_key: ControlKey) -> str:
     """Return the sentences that follow an error if the cutover may have left the source closed."""
     try:
-        servers = ", ".join(control_key.fence().get("servers", ()))
+        record = FenceRecord(control_key)
+        if record.servers and record.may_have_opened_target():
+            return (
+                ". An earlier cutover has closed the source, and applications may already use the target. "
+                "Keep the source closed. If that cutover was interrupted, `redoubt-follow start` completes it"
+            )
+        servers = ", ".join(record.servers)
     except TransferError:
         servers = "the target does not answer"
     if not servers:
