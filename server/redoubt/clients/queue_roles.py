@@ -5,19 +5,19 @@ chain. A refusal of that push loses the job. The connection is not enough either
 another one. A client, which is an IP address with an ACL user, is therefore a worker while one of its
 connections has taken a job.
 
-A producer can share both with a worker. A job is lost if the connection that puts it back has no more room
-than the producer, so the room grows with the evidence that a connection works on jobs. One that takes jobs
-gets all of it. Another one gets three quarters, or half while its pushes outnumber the takes of its client.
-A connection that was refused while its client was no worker counts as any other client.
+A producer can share both with a worker. But a worker puts back at most the jobs that it takes, and a producer
+fills a server only by adding more. A connection that takes no jobs therefore gets half of the workers' room
+while its pushes outnumber the takes of its client. If it is refused then, it keeps that half until the server
+has room again. A connection that was refused while its client was no worker gets none.
 
-`redoubt.dispatch.admission` asks `room_quarters`.
+`redoubt.dispatch.admission` asks `room_divisor`.
 """
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from redoubt.hooks.dataset import NEWCOMER_ROOM, OUTPACING_ROOM, PUBLISHER_ROOM, WHOLE_ROOM, Worker
+from redoubt.hooks.dataset import NEWCOMER_ROOM, OUTPACING_ROOM, WHOLE_ROOM, Worker
 
 if TYPE_CHECKING:
     from redoubt.state.server import Session
@@ -30,16 +30,19 @@ PRODUCER: Final = 2
 CONSUMER: Final = 3
 # The value of `Session.takes_spent` while the connection's last push, if any, has found room.
 NONE_SPENT: Final = -1
+# Its value after a refusal for too many pushes. Libraries take a job in several steps, and a refused producer
+# slows down, so the takes would soon outnumber its pushes.
+ALL_SPENT: Final = 1 << 60
 
 
-def room_quarters(ctx: Session) -> int:
-    """Return how much of the room for workers a connection may fill."""
+def room_divisor(ctx: Session) -> int:
+    """Return which fraction (1/N) of the room for workers a connection may fill."""
     if ctx.queue_role >= PRODUCER:
         return WHOLE_ROOM if ctx.queue_role == CONSUMER else NEWCOMER_ROOM
     worker = ctx.state.maintenance.workers.get(_client_of(ctx))
     if worker is None:
         return NEWCOMER_ROOM
-    return PUBLISHER_ROOM if ctx.takes_spent < worker.takes else OUTPACING_ROOM
+    return WHOLE_ROOM if ctx.takes_spent < worker.takes else OUTPACING_ROOM
 
 
 def note_take(ctx: Session) -> None:
@@ -55,14 +58,16 @@ def note_push(ctx: Session, is_refused: bool) -> None:
     """Note that a connection has tried to add a job with a command."""
     if ctx.queue_role == UNKNOWN:
         ctx.queue_role = HAS_PUSHED
-    elif is_refused and ctx.queue_role == HAS_PUSHED and room_quarters(ctx) == NEWCOMER_ROOM:
+    elif is_refused and ctx.queue_role == HAS_PUSHED and room_divisor(ctx) == NEWCOMER_ROOM:
         ctx.queue_role = PRODUCER
 
 
-def count_push(ctx: Session, is_full: bool) -> None:
-    """Count a push against the client's takes. A refused one counts too, or a producer would catch up."""
+def count_push(ctx: Session, is_full: bool, is_refused: bool) -> None:
+    """Count a push to a full server against the client's takes."""
     if not is_full:
         ctx.takes_spent = NONE_SPENT
+    elif is_refused and room_divisor(ctx) == OUTPACING_ROOM:
+        ctx.takes_spent = ALL_SPENT
     elif ctx.takes_spent != NONE_SPENT:
         ctx.takes_spent += 1
     elif (worker := ctx.state.maintenance.workers.get(_client_of(ctx))) is not None:

@@ -283,7 +283,7 @@ def _has_room(ctx: Session, row: Row, argv: list[bytes], flags: int) -> bool:
     is_full = not ctx.state.maintenance.has_room()
     has_room = not is_full or may_drain(ctx, ctx, row, argv, flags)
     if flags & ENQUEUES:
-        queue_roles.count_push(ctx, is_full)
+        queue_roles.count_push(ctx, is_full, not has_room)
         queue_roles.note_push(ctx, not has_room)
     return has_room
 
@@ -298,7 +298,7 @@ def note_queue(ctx: Session, row: Row, argv: list[bytes]) -> None:
 def may_drain(client: Session, ctx: Session, row: Row, argv: list[bytes], flags: int) -> bool:
     """Return whether a write may run although the dataset is full, because a worker may need it.
 
-    All writes of a connection have one limit. Otherwise some could take the room in which others put a job
+    All writes of a known worker have one limit. Otherwise some could take the room in which others put a job
     back. `ctx` runs the write, and differs from `client` in a script.
     """
     maintenance = ctx.state.maintenance
@@ -306,10 +306,10 @@ def may_drain(client: Session, ctx: Session, row: Row, argv: list[bytes], flags:
         return maintenance.has_room_to_drain()
     if not maintenance.has_producers:
         return False
-    quarters = queue_roles.room_quarters(client)
-    if quarters == NEWCOMER_ROOM and _extends_queue(ctx, row, argv):
+    divisor = queue_roles.room_divisor(client)
+    if divisor == NEWCOMER_ROOM and _extends_queue(ctx, row, argv):
         return False
-    return maintenance.has_room_for_workers(quarters)
+    return maintenance.has_room_for_workers(divisor)
 
 
 def _extends_queue(ctx: Session, row: Row, argv: list[bytes]) -> bool:

@@ -18,15 +18,13 @@ if TYPE_CHECKING:
     from redoubt.data.types.value import Value
     from redoubt.resp.replies import ErrorReply
 
-# The quarters of the room for workers that a connection may fill. Each quarter must hold all jobs that the
-# workers have taken at one time, because the connections with less room can use up the rest.
-WHOLE_ROOM: Final = 4
-# For a connection of a worker that takes no jobs itself.
-PUBLISHER_ROOM: Final = 3
-# For such a connection that pushes more jobs than the worker takes, as a producer on its host does.
+# The fractions (1/N) of the room for workers that a connection may fill.
+WHOLE_ROOM: Final = 1
+# For a connection of a worker that pushes more jobs than the worker takes, as a producer on its host does.
 OUTPACING_ROOM: Final = 2
-# For any other client, because a new worker registers before it takes a job.
-NEWCOMER_ROOM: Final = 1
+# A new worker registers before it takes a job. Any other client can use up this part, so the rest must hold
+# all jobs that the workers have taken at one time.
+NEWCOMER_ROOM: Final = 4
 
 
 class Worker:
@@ -66,8 +64,8 @@ class MaintenanceHook:
         """Return whether a command with the flag DRAINS may run although `has_room` is False."""
         return True
 
-    def has_room_for_workers(self, quarters: int) -> bool:
-        """Return whether this part of the room for workers is not full yet."""
+    def has_room_for_workers(self, divisor: int) -> bool:
+        """Return whether this fraction (1/N) of the room for workers is not full yet."""
         return True
 
     def expire_fields(

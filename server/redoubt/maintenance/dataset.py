@@ -20,7 +20,7 @@ from redoubt.data.keyspace.eviction import Evictor
 from redoubt.data.keyspace.memory import release_slice, used_memory
 from redoubt.data.keyspace.prefix_counters import PrefixCounters
 from redoubt.data.keyspace.slot_tables import continue_absorb
-from redoubt.hooks.dataset import WHOLE_ROOM, MaintenanceHook
+from redoubt.hooks.dataset import MaintenanceHook
 from redoubt.hooks.memory import UNGUARDED
 from redoubt.maintenance.cache_estimate import CacheEstimate
 from redoubt.maintenance.field_expiry import FIELDS_PER_ACCESS, FieldExpiry
@@ -180,12 +180,11 @@ class Maintenance(MaintenanceHook):
         is_near = self.evictor.counted_bytes() <= limit_bytes + limit_bytes // DRAIN_SHARE
         return is_near and self.state.memory.can_begin_unit()
 
-    def has_room_for_workers(self, quarters: int) -> bool:
+    def has_room_for_workers(self, divisor: int) -> bool:
         full_bytes = self._full_bytes()
-        limit_bytes = full_bytes + full_bytes * quarters // (DRAIN_SHARE * WHOLE_ROOM)
+        limit_bytes = full_bytes + full_bytes // (DRAIN_SHARE * divisor)
         if accepted := self._accepted_bytes:
-            room_bytes = accepted * quarters // (WORKER_SHARE_AT_HARD_LIMIT * WHOLE_ROOM)
-            limit_bytes = min(limit_bytes, accepted + room_bytes)
+            limit_bytes = min(limit_bytes, accepted + accepted // (WORKER_SHARE_AT_HARD_LIMIT * divisor))
         return self.has_producers and self.evictor.counted_bytes() <= limit_bytes and self.has_room_to_drain()
 
     def _is_nearly_full(self) -> bool:

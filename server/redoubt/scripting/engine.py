@@ -298,7 +298,7 @@ class ScriptEngine:
             note_queue(self.session(), row, argv)
         if run.is_out_of_memory and not run.has_written and not run.flags & FLAG_ALLOW_OOM:
             if flags & DENYOOM and not may_drain(run.caller, self.session(), row, argv, flags):
-                queue_roles.count_push(run.caller, is_full=True)
+                queue_roles.count_push(run.caller, is_full=True, is_refused=True)
                 return memory_refusal(self.state)
             # As in Redis, a script that begins with a deletion may then write beyond maxmemory. Once such
             # scripts have filled the memory, each further one would be stopped halfway.
@@ -306,7 +306,7 @@ class ScriptEngine:
                 return atomic_unit.stop(self.state, self.state.memory.refusal("the script").text)
         if flags & ENQUEUES and not run.has_pushed:
             run.has_pushed = True
-            queue_roles.count_push(run.caller, run.is_out_of_memory)
+            queue_roles.count_push(run.caller, run.is_out_of_memory, is_refused=False)
         return None
 
     def is_permitted(self, run: ScriptRun, row: Row, argv: list[bytes]) -> bool:

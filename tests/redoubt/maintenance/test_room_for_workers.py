@@ -165,16 +165,28 @@ def test_a_producer_beside_a_worker_leaves_it_room_to_put_each_job_back(push):
 
 
 @pytest.mark.parametrize("push", PUSHES, ids=["command", "script"])
-def test_a_producer_that_is_slower_than_its_worker_leaves_it_room_too(push):
+def test_a_connection_that_pushes_once_for_each_taken_job_gets_the_whole_room(push):
     harness, _ = full_server()
+    consumer, publisher = harness.connect(f"{WORKER}:1"), harness.connect(f"{WORKER}:2")
+    while consumer.ask("ZREM", "running", "job") == 0 and not is_refused(publisher, *push, VALUE):
+        pass
+    assert is_refused(consumer, "SET", "lock", 1)
+
+
+@pytest.mark.parametrize("push", PUSHES, ids=["command", "script"])
+def test_a_refused_producer_gains_no_room_from_later_takes_until_the_queue_has_drained(push):
+    harness = Harness("--maxmemory", str(MAXMEMORY))
+    harness.advance(200)
     consumer, producer = harness.connect(f"{WORKER}:1"), harness.connect(f"{WORKER}:2")
-    for _ in range(100):
-        while consumer.ask("ZREM", "running", "job") == 0 and not is_refused(producer, *push, VALUE):
-            pass
-        assert consumer.ask("RPOP", "jobs")
-        while consumer.ask("ZREM", "running", "job") == 0 and not is_refused(producer, *push, VALUE):
-            pass
-        assert not is_refused(consumer, *push, VALUE)
+    consumer.ask("RPOP", "jobs")
+    fill(producer, *push)
+    for _ in range(1000):
+        consumer.ask("ZREM", "running", "job")
+    assert is_refused(producer, *push, VALUE)
+    consumer.ask("DEL", "jobs")
+    while consumer.ask("ZREM", "running", "job") == 0 and not is_refused(producer, *push, VALUE):
+        pass
+    assert is_refused(consumer, "SET", "lock", 1)
 
 
 def test_a_worker_that_only_adds_jobs_meets_one_limit_for_all_its_writes():
