@@ -110,6 +110,7 @@ class OperatorModel:
         self.queried = QUERIED  # The other directives count as applied.
         self.resync_ms = LOOK_AGAIN_MS_MAX
         self._pause_ms = 0
+        self.is_late = False  # It performs a plan from before its pause.
         self.reconciles = 0
         # The shortest time between two reconciles, and how often an idle operator looks for changes.
         self.queue_ms, self.idle_poll_ms = 10, POLL_MS
@@ -160,6 +161,7 @@ class OperatorModel:
             is_paused = self._pause_ms and (wanted.actions or wanted.status is not None)
             if is_paused:
                 yield self._pause_ms
+                self.is_late = True
             may_write = self.has_api and self.can_write_status and self.kubernetes.status is seen.status
             if wanted.status is not None and may_write:
                 self.kubernetes.status = wanted.status
@@ -171,6 +173,7 @@ class OperatorModel:
             while not all(running):
                 yield POLL_MS
             if is_paused:
+                self.is_late = False
                 return
             links = self._ended_links
             end_ms = self.world.now_ms + min(int(wanted.requeue_after_s * 1000), self.resync_ms)

@@ -162,7 +162,9 @@ class Verdicts:
         return is_limited and cluster.shards < len(cluster.members)
 
     def _check_creation(self, placed: Placed) -> None:
-        self._small_pods.check_creation(placed)
+        # The API server has no precondition for a creation, so only the next leader can remove that Pod.
+        if not any(one.is_late and not one.is_stopped for one in self.cluster.operators):
+            self._small_pods.check_creation(placed)
         self._quota_order.note_creation(placed)
 
     def _check_deletion(self, placed: Placed) -> None:
