@@ -23,7 +23,7 @@ from devcluster.cluster import DevCluster
 from devcluster.deployment import MANIFESTS, Deployment
 from devcluster.pytest_plugin import GO_TUNING
 from testbed.archive_store import ArchiveStore
-from testbed.reference_servers import launchers
+from testbed.reference_servers import DEFAULT, reference_program
 from testbed.s3 import CREDENTIALS, s3_server
 from tests.e2e.life.runs import best_seeds, play, undrawn_pairs
 from tests.sim.life.runs import RESHARDING_SEED_MIN, SITE_SEED_MIN, WIDE_SEED_MIN, draw
@@ -66,7 +66,8 @@ def main() -> None:
 
 
 def _start(resources: ExitStack, commit: str) -> tuple[DevCluster, ArchiveStore]:
-    os.environ["PATH"] = f"{launchers()}{os.pathsep}{os.environ['PATH']}"  # A source of migrations is Redis.
+    redis = Path(reference_program(DEFAULT)).parent  # A source of migrations is Redis.
+    os.environ["PATH"] = f"{redis}{os.pathsep}{os.environ['PATH']}"
     manifests = commits.build(commit) / "manifests" if commit else MANIFESTS
     state = Path(resources.enter_context(tempfile.TemporaryDirectory()))
     platform = resources.enter_context(DevCluster(state=state / "cluster", variables=GO_TUNING))
