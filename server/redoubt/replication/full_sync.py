@@ -80,11 +80,15 @@ class FullSync(SyncProgress):
         if self.snapshot.held_bytes:
             self._catch_up()
         unsent = max((peer.unsent_bytes() for peer in self.peers), default=0)
-        if unsent > UNSENT_BYTES_MAX:
+        if unsent > UNSENT_BYTES_MAX or self._is_beyond_horizon():
             return False
         self.progressed_ms = now_ms
         self._send_slice()
         return True
+
+    def _is_beyond_horizon(self) -> bool:
+        """Return whether a standby site would get writes that a failover at this site could still lose."""
+        return any(0 <= peer.horizon < self.offset for peer in self.peers)
 
     def _send_slice(self) -> None:
         self.snapshot.write_slice(self.state.latency.clock_us)
