@@ -165,7 +165,9 @@ class SlotClaims:
         if topology.synchronous.roster is not None and claimant.shard_id == myself.shard_id != "":
             self._follow_successor(claimant, mine_before)
             return
-        may_move = self.state.config.cluster_allow_replica_migration or lost_by_my_shard == claimant.slots
+        # A successor has exactly this shard's slots. So has a migration's target that had no slots before.
+        is_failover = lost_by_my_shard == claimant.slots and lost_by_my_shard & ~topology.granted() != 0
+        may_move = self.state.config.cluster_allow_replica_migration or is_failover
         if self.state.replication.is_standby:
             may_move = False  # a standby shard can lose all slots before it gains others
         successor = claimant if may_move else self._shard_successor()
