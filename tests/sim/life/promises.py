@@ -21,7 +21,7 @@ from redoubt_operator.plan.failover.quorum import VOTERS_MIN
 from tests.sim.life.audit import NOTICE_MS, Audit
 from tests.sim.life.clients import Clients
 from tests.sim.life.disturbances import NEVER, Disturbance, Disturbances, Effect
-from tests.sim.life.layout import Layout
+from tests.sim.life.layout import TINY_SIZE, Layout
 from tests.sim.life.links import has_sole_writer, leased_masters
 from tests.sim.life.model import Journal
 from tests.sim.life.script import Violation
@@ -129,6 +129,8 @@ class Promises:
         causes, layout = self.disturbances.unsettled(), self.layout
         if any(one.durability != "asynchronous" for one in self.cluster.layouts):
             return all(one.effect is Effect.CONTROL or one.drift_percent for one in causes)
+        if self._names_unused_volume():
+            return False
         if causes and all(one.is_change for one in causes):
             return True
         if len(causes) == 1 and causes[0].effect is Effect.PLANNED:
@@ -140,6 +142,18 @@ class Promises:
         if len(faults) == 1 and faults[0].step.name == "kill" and not faults[0].hits_master:
             return len(faults[0].victims) == 1
         return all(one.effect in (*GENTLE, Effect.LAG) for one in causes)
+
+    def _names_unused_volume(self) -> bool:
+        """Return whether the status blames a tiny volume that was accepted while no member saved on it.
+
+        Persistence is turned on in place, so no replacement member can prove that volume first.
+        """
+        cluster = self.cluster
+        was_unused = any((one.size, one.persistence) == (TINY_SIZE, "none") for one in cluster.all_layouts)
+        return was_unused and any(
+            one["reason"] == "DiskRefusesWrites" and "spec.storage.size" in one["hint"]
+            for one in cluster.blockers()
+        )
 
     def _check_writes_continue(self, journal: Journal) -> None:
         silence_ms = self._silence_ms(journal, self._gentle_since_ms, self.layout.topology == "Replicated")
