@@ -73,8 +73,8 @@ class Migration:
         self._follower: Program | None = None
         self._cutover: Program | None = None
         clients.is_held = True
-        self._was_closed = False
-        self.world.watchers.append(self._check_closure)
+        self._was_closed = self._was_whole = False
+        self.world.watchers += [self._check_closure, self._compare_at_exit]
         self.world.after(0, self._poll)
         for journal in clients.journals:
             self.world.after(PAUSE_MS[1], partial(self._write, journal))
@@ -201,13 +201,24 @@ class Migration:
         self.clients.active_since_ms = self.world.now_ms
         # The migration has restored what the target lost before, but the status keeps its report.
         self.audit.is_loss_accepted |= self.cluster.holds("DataLost")
+        if not self._was_whole and (journal := self._lacking_journal()):
+            raise Violation("migration", f"{claim}, but the target lacks writes of {journal.key!r}")
+
+    def _compare_at_exit(self, _: World) -> None:
+        """A fault can stop the target between the tool's exit and the next poll."""
+        follower = self._follower
+        if follower is not None and follower.exit_code == 0 and not (self._was_whole or self.is_done):
+            self._was_whole = bool(self._closed_servers()) and self._lacking_journal() is None
+
+    def _lacking_journal(self) -> Journal | None:
         for journal in self.clients.journals:
             wanted = max((self.audit.history_of(one, journal) for one in self.source.addresses()), key=len)
             holders = [
                 one for one in self.cluster.addresses() if self.audit.history_of(one, journal) == wanted
             ]
             if not holders or journal.check_history(wanted):
-                raise Violation("migration", f"{claim}, but the target lacks writes of {journal.key!r}")
+                return journal
+        return None
 
     def _write(self, journal: Journal) -> None:
         if self.is_done and self.world.now_ms > self._done_ms + LINGER_MS:
