@@ -3,6 +3,7 @@
 - A synchronous shard without a proof needs the annotation that accepts a loss.
 - A shard whose only copies were on the local volumes of lost nodes needs those volumes retired.
 - A scale-in without headroom is withdrawn, but only after the autoscaler has answered all memory pressure.
+- A diverged file with writes that `DataLost` reports is fetched and deleted, if its Pod must go.
 - A standby with the only copy of a write that the primary site has lost needs a resync.
 
 The audit judges the result, so a hint that destroys a last copy fails the run.
@@ -20,6 +21,7 @@ from tests.sim.life.model import tokens_of
 from tests.sim.life.standby import Standby
 
 RETIRE: Final = re.compile(r"kubectl label pvc (\S+) redoubt.dev/retired=true")
+REMOVE: Final = re.compile(r"kubectl exec (\S+) -- rm /data/([\w.-]+)")
 # A person reads the status again after this time.
 READ_AGAIN_MS: Final = 5_000
 
@@ -29,6 +31,7 @@ def follow_hints(life: Life) -> None:
     may_be_synchronous = any(one.durability != "asynchronous" for one in cluster.layouts)
     for blocker in cluster.blockers():
         claims = [one for one in RETIRE.findall(blocker["hint"]) if one in volumes]
+        is_kept = blocker["reason"] == "LastCopy" and life.copies is None and cluster.holds("DataLost")
         if ANNOTATION_ACCEPT_DATA_LOSS in blocker["hint"] and may_be_synchronous:
             cluster.annotate(ANNOTATION_ACCEPT_DATA_LOSS, f"{blocker['shard']} {life.world.now_ms}")
             life.audit.is_loss_accepted = True
@@ -40,6 +43,10 @@ def follow_hints(life: Life) -> None:
             if cluster.wanted.topology == "Replicated":
                 cluster.change(replace(cluster.wanted, topology="Cluster"))
             cluster.edit(shards=len(cluster.members))
+        elif is_kept and (found := REMOVE.search(blocker["hint"])) and found[1] in cluster.kubernetes.pods:
+            disk = cluster.kubernetes.pods[found[1]].disk
+            for path in [one for one in disk if one.endswith(f"/{found[2]}")]:
+                del disk[path]
         elif blocker["reason"] == "MoveWaits" and life.standby is not None:
             follow_standby_hint(life, life.standby)  # Slots do not move into a shard that a standby refuses.
             continue
