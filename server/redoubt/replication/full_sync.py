@@ -74,7 +74,7 @@ class FullSync(SyncProgress):
                 peer.send(b"$EOF:" + self.mark + b"\r\n")
 
     def advance(self, now_ms: int) -> bool:
-        """Send the next slice if every link has room. Return whether it had."""
+        """Send the next slice if every link has room and no standby must wait. Return whether it was sent."""
         if self.is_over:
             return False
         if self.snapshot.held_bytes:
