@@ -60,7 +60,7 @@ TRAINED: Final = (
     "cluster/migration/outcome", "cluster/synchronous/shard", "persist/aof/files", "persist/replay",
     "replication/buffer_budget", "replication/master_link", "replication/peer", "replication/popularity",
     "replication/replica", "replication/timestamps", "replication/write_throttle", "runtime/files/disk",
-    "runtime/process", "scripting/service", "cluster/slot_sweeper",
+    "runtime/process", "scripting/service", "cluster/slot_sweeper", "cluster/migration/takings",
 )  # fmt: skip
 HOT_PATH: Final = ("bench.hot_path", "--repetitions", "3", "--tests", "all")
 TRAINING: Final = (HOT_PATH, (*HOT_PATH, "--cluster"), (*HOT_PATH, "--form", "one"), ("bench.training",))

@@ -102,3 +102,22 @@ def test_after_a_power_failure_the_targets_aof_decides_the_outcome(has_commit: b
     for address in shards.addresses():
         shards.world.start(address)
     shards.assert_served_by(1 if has_commit else 0)
+
+
+def test_a_restarted_target_installs_its_import_before_it_serves_a_full_sync_or_a_write() -> None:
+    """Either would abort the import, whose keys the source has deleted."""
+    shards = Migration(**FSYNC, await_role="no")
+    topology = shards.cluster(shards.target).topology
+    shards.world.run_until(lambda: bool(topology.myself.slots >> SLOT & 1), LIMIT_MS)
+    shards.world.run(500)
+    shards.fail_power(shards.addresses())
+    for address in shards.members[1]:
+        disk = shards.host(address).disk
+        [path] = [path for path in disk if b"COMMIT" in disk[path]]
+        disk[path] = disk[path].partition(b"COMMIT")[0]
+    for address in shards.addresses():
+        shards.world.start(address)
+    target = shards.cluster(shards.target)
+    shards.world.run_until(lambda: target.synchronous.term() > 0, LIMIT_MS)
+    assert not target.is_importing()
+    shards.assert_served_by(1)

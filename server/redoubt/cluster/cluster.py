@@ -418,6 +418,7 @@ class Cluster(ClusterRouter):
                 self.open_slots.update()
         if self.synchronous.is_used():
             self.synchronous.settle(now_ms)
+        self.migrations.takings.prepare_master(now_ms)
         if self.state.sites.is_active:
             self.state.sites.settle()
         self.availability.update(now_ms)

@@ -31,6 +31,10 @@ class Coordinator:
         """Return whether the target of this export can still report the outcome over the export's link."""
         raise AssertionError
 
+    def has_import(self, name: str) -> bool:
+        """Return whether this import is still running."""
+        raise AssertionError
+
     def is_source_switching(self) -> bool:
         """Return whether this node is about to grant slots, or has a grant with an unknown outcome."""
         raise AssertionError
@@ -41,6 +45,10 @@ class Coordinator:
 
     def slots_taken(self, name: str, now_ms: int) -> None:
         """Record that an import has succeeded and that this node has announced its claim."""
+        raise AssertionError
+
+    def end_inherited_imports(self, now_ms: int) -> None:
+        """End the imports that this node has loaded from its AOF, or followed as a replica or a standby."""
         raise AssertionError
 
     def settled(self, grant: SlotGrant, has_arrived: bool, now_ms: int) -> None:

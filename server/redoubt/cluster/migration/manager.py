@@ -33,12 +33,12 @@ from redoubt.cluster.migration.outcome import Outcome
 from redoubt.cluster.migration.requests import ImportRequests
 from redoubt.cluster.migration.source import Export
 from redoubt.cluster.migration.staging import BrokenImport
+from redoubt.cluster.migration.takings import Takings
 from redoubt.cluster.migration.target import BUCKETS_RELEASED, Import
 from redoubt.cluster.model.nodes import ClusterNode, new_id
 from redoubt.cluster.model.slot_grants import SlotGrant, parse_grants, render_grants
 from redoubt.cluster.routing import HELD_REFUSED
 from redoubt.cluster.slots import slots_of
-from redoubt.command_table.gates import GATE_LOADING
 from redoubt.state.scheduler import Backlog
 from redoubt.state.server import Session
 
@@ -59,6 +59,7 @@ class Migrations(Coordinator):
         self.sweeper = context.sweeper
         self._job = context.state.scheduler.register("migration", self._run_slice)
         self.outcome = Outcome(context, self)
+        self.takings = Takings(context, self)
         self.requests = ImportRequests(context.state)
         # Newest first, including finished jobs.
         self.jobs: list[MigrationJob] = []
@@ -66,13 +67,6 @@ class Migrations(Coordinator):
         self.imports: dict[str, Import] = {}
         # A full sync does not include grants, so the grants must be replicated again after the snapshot.
         self._repeats_grants = False
-        # When each taking was announced. Takings loaded from nodes.conf have no entry yet.
-        self._taken_ms: dict[str, int] = {}
-        self._is_prepared = False  # whether `_prepare_master` has run for the current role
-        # The offset of that preparation until the inherited takings are claimed, or -1.
-        self._prepared_offset = -1
-        self._has_restarted = True  # until the first change of role
-        self._claim_epoch = 0  # the epoch that a restarted master has reserved for its takings
         # Metrics.
         self.keys_received = 0
         self.bytes_received = 0
@@ -108,6 +102,9 @@ class Migrations(Coordinator):
     def is_linked(self, name: str) -> bool:
         export = self.exports.get(name)
         return export is not None and export.is_linked
+
+    def has_import(self, name: str) -> bool:
+        return name in self.imports
 
     def is_source_switching(self) -> bool:
         return bool(self.topology.grants) or any(export.is_switching for export in self.exports.values())
@@ -180,16 +177,9 @@ class Migrations(Coordinator):
                 # The target's claim may be late, and a promotion without a vote would take the slots back.
                 self.topology.set_owners(grant.mask & self.topology.owned_by_shard(), None)
             if has_arrived:
-                self._reduce_takings(grant.mask)
+                self.takings.reduce(grant.mask)
             self.context.file.mark()
         self._finish_job(name, job_state.SUCCESS if has_arrived else job_state.FAILED, "", now_ms)
-
-    def _reduce_takings(self, exported: int) -> None:
-        """Give up any right to slots that this shard has passed on."""
-        for taking in list(self.topology.takings.values()):
-            taking.mask &= ~exported
-            if not taking.mask:
-                del self.topology.takings[taking.name]
 
     # As the target.
 
@@ -221,7 +211,7 @@ class Migrations(Coordinator):
         return arriving
 
     def slots_taken(self, name: str, now_ms: int) -> None:
-        self._taken_ms[name] = now_ms
+        self.takings.announced(name, now_ms)
         self._forget_finished()
 
     def outcome_for(self, name: str, source_id: str, mask: int, now_ms: int) -> list[bytes]:
@@ -306,7 +296,7 @@ class Migrations(Coordinator):
 
     def tick(self, now_ms: int) -> None:
         """Advance the state of every migration."""
-        if self._take_over(now_ms):
+        if self.takings.take_over(now_ms):
             self.context.gossip.announce(now_ms)
         self._begin_next(now_ms)
         self.requests.tick(now_ms)
@@ -318,7 +308,7 @@ class Migrations(Coordinator):
         self.outcome.tick(now_ms)
         self.state.wake(self._job)
         self._repeat_grants()
-        self._forget_takings(now_ms)
+        self.takings.forget_confirmed(now_ms)
 
     def _run_slice(self) -> Backlog:
         """Move keys for every migration, and delete those that have moved."""
@@ -351,11 +341,10 @@ class Migrations(Coordinator):
 
     def role_changed(self, now_ms: int) -> None:
         """Handle a promotion, a demotion or a change of master."""
-        self._is_prepared = self._has_restarted = False
-        self._prepared_offset, self._claim_epoch = -1, 0
+        self.takings.role_changed()
         if self.topology.myself.is_master:
             self.resume_grants(now_ms)
-            self._take_over(now_ms)
+            self.takings.take_over(now_ms)
             return
         for grant in list(self.topology.grants.values()):
             if self.outcome.has_arrived(grant):
@@ -370,68 +359,11 @@ class Migrations(Coordinator):
         self.context.routing.release_all()
         self._forget_finished()
 
-    def _prepare_master(self, now_ms: int) -> None:
-        """Settle the migrations that a promoted or restarted master finds in its data and in nodes.conf.
-
-        End the inherited imports, claim the takings, and then sweep the slots of other shards.
-        """
-        self._is_prepared = True
-        if not self.state.replication.is_standby:  # The primary site continues a standby's imports.
-            self.end_inherited_imports(now_ms)
-        if self._has_restarted:
-            self._forget_takings(now_ms)
-        myself = self.topology.myself
-        epochs = [one.epoch for one in self.topology.takings.values() if one.mask & ~myself.slots]
-        # No election raises the epoch at a restart, or when the operator promotes a replica without slots.
-        if epochs and (self._has_restarted or myself.config_epoch <= max(epochs)):
-            self._claim_epoch = self.context.reserve_epoch(max(epochs))
-        self._prepared_offset = self.state.replication.offset
-
-    def _may_prepare(self) -> bool:
-        """Return whether this master has its role and its data. A restarted synchronous one needs a term."""
-        if not self.topology.myself.is_master or self.state.gates & GATE_LOADING:
-            return False
-        if not self._has_restarted:
-            return True
-        quorum = self.state.replication.quorum
-        has_term = self.topology.synchronous.roster is None or (quorum is not None and bool(quorum.term()))
-        return self.context.role.is_assigned and has_term
-
-    def _take_over(self, now_ms: int) -> bool:
-        """Advance the preparation of a new master. Return whether the master has claimed takings."""
-        if not self._is_prepared and self._may_prepare():
-            self._prepare_master(now_ms)
-        return self._prepared_offset >= 0 and self._claim_if_committed()
-
     def end_inherited_imports(self, now_ms: int) -> None:
-        """End the imports that this node has loaded from its AOF, or followed as a replica or a standby."""
         for arriving in list(self.imports.values()):
             if arriving.job.state == job_state.FOLLOWING:
                 arriving.end_inherited(now_ms)
         self._forget_finished()
-
-    def _claim_if_committed(self) -> bool:
-        """Claim the inherited takings once no failover can undo them. Return whether there were any."""
-        if not self.state.replication.synchronous.is_committed(self._prepared_offset):
-            return False
-        self._prepared_offset = -1
-        if self._claim_epoch > self.topology.myself.config_epoch:
-            self.context.claims.take_epoch(self._claim_epoch)
-        inherited = [one for one in self.topology.takings.values() if one.name not in self.imports]
-        for grant in inherited:
-            self._claim(grant)
-        self.sweeper.add_foreign()
-        return bool(inherited)
-
-    def _claim(self, grant: SlotGrant) -> None:
-        """Claim the slots that were granted to this shard, unless the source has reclaimed them."""
-        mine = 0
-        for slot in slots_of(grant.mask & ~self.topology.granted() & ~self.topology.myself.slots):
-            if not self._has_newer_owner(slot, grant):
-                mine |= 1 << slot
-        if mine:
-            self.topology.set_owners(mine, self.topology.myself)
-            self.context.file.mark(is_urgent=True)
 
     def abort_for_switchover(self, now_ms: int) -> None:
         """Abort every migration that has not been granted, because a switchover is starting."""
@@ -461,6 +393,7 @@ class Migrations(Coordinator):
 
     def full_sync_started(self, now_ms: int) -> None:
         """Abort uncommitted imports, because a replica's full sync omits the hidden keys."""
+        self.takings.prepare_master(now_ms)
         for arriving in list(self.imports.values()):
             if not arriving.is_committed:
                 arriving.fail("Full resynchronization occurred", now_ms)
@@ -554,39 +487,6 @@ class Migrations(Coordinator):
             return
         for grant in self.topology.grants.values():
             replication.feed_incidental(0, grant_words(b"GRANTED", grant))
-
-    def _forget_takings(self, now_ms: int) -> None:
-        """Drop a taking once a majority has answered a PING sent after this node's claim."""
-        topology = self.topology
-        for name, grant in list(topology.takings.items()):
-            owner = topology.my_master() or topology.myself
-            if self._is_overtaken(grant):
-                del topology.takings[name]
-                self.context.file.mark()
-                continue
-            if grant.mask & ~owner.slots:
-                continue
-            if owner is topology.myself:
-                taken_ms = self._taken_ms.setdefault(name, now_ms)
-                heard = [node for node in topology.voters() if node.answered_ms > taken_ms or node is owner]
-                if len(heard) < topology.quorum():
-                    continue
-            del topology.takings[name]
-            self._taken_ms.pop(name, None)
-            self.context.file.mark()
-
-    def _is_overtaken(self, grant: SlotGrant) -> bool:
-        """Return whether other shards have since taken all slots of the grant."""
-        return all(self._has_newer_owner(slot, grant) for slot in slots_of(grant.mask))
-
-    def _has_newer_owner(self, slot: int, grant: SlotGrant) -> bool:
-        """Return whether a claim voids a taking. The late claim of this shard's former master does not."""
-        owner, head = self.topology.owners[slot], self.topology.my_master()
-        if owner is None or owner is head or owner.config_epoch <= grant.epoch:
-            return False
-        return head is None or not (
-            owner.shard_id == head.shard_id and owner.config_epoch < head.config_epoch
-        )
 
 
 def grant_words(word: bytes, grant: SlotGrant) -> list[bytes]:
