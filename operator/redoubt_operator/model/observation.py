@@ -449,6 +449,11 @@ class JobPod:
     """Whether the kubelet has yet to start the main container."""
     pending_since_s: float | None = None
     """When the Pod was created, for as long as its main container has not started."""
+    node: str = ""
+    is_node_silent: bool = False
+    """Whether Kubernetes has marked the Pod as not ready, against the last report of its kubelet."""
+    grace_ends_s: float | None = None
+    """When the grace period of a deleted Pod ends."""
 
 
 # --- The whole cluster ------------------------------------------------------------------------------------

@@ -182,7 +182,8 @@ def job_pod(manifest: Manifest) -> JobPod:
     problem = str(waiting.get("message") or _sidecar_problem(status, BACKUP_CONTAINER))
     if scheduled.get("status") == "False":
         problem = str(scheduled.get("message") or scheduled.get("reason"))
-    scheduler = (manifest.get("spec") or {}).get("schedulerName")
+    spec = manifest.get("spec") or {}
+    scheduler = spec.get("schedulerName")
     if not scheduled and scheduler not in (None, "default-scheduler"):
         problem = f'The Pod waits for the scheduler "{scheduler}".'
     exit_code: int | None = None
@@ -195,6 +196,7 @@ def job_pod(manifest: Manifest) -> JobPod:
         )
     owners = [one["uid"] for one in metadata.get("ownerReferences") or () if one.get("controller")]
     has_started = exit_code is not None or "running" in state
+    readiness = [conditions.get(name, {}).get("status") for name in ("ContainersReady", "Ready")]
     return JobPod(
         name=metadata["name"],
         uid=metadata["uid"],
@@ -208,6 +210,9 @@ def job_pod(manifest: Manifest) -> JobPod:
         problem=problem,
         is_waiting=bool(waiting),
         pending_since_s=None if has_started else seconds(metadata.get("creationTimestamp")),
+        node=spec.get("nodeName", ""),
+        is_node_silent=readiness == ["True", "False"] and not spec.get("readinessGates"),
+        grace_ends_s=seconds(metadata.get("deletionTimestamp")),
     )
 
 

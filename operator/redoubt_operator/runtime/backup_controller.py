@@ -246,7 +246,8 @@ class BackupController:
                 about, "Normal" if kind == "Normal" else "Warning", reason, message, names.BACKUP_KIND
             )
         if step.delete is not None:
-            await self._kube.delete(PODS, meta["namespace"], step.delete.name, step.delete.uid)
+            pod, grace_s = step.delete, 0 if step.is_forced else None
+            await self._kube.delete(PODS, meta["namespace"], pod.name, pod.uid, grace_period_s=grace_s)
 
     async def _write(self, resource: Resource, manifest: Json, status: Mapping[str, Any]) -> None:
         if status != (manifest.get("status") or {}):

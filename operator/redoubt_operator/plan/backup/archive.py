@@ -28,6 +28,7 @@ from redoubt_operator.plan.core.jobs import (
     Phase,
     PodAction,
     advance_job,
+    node_loss,
     print_job_status,
     read_job_status,
     with_last_refusal,
@@ -80,7 +81,7 @@ def reconcile_archive(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s:
             if spec.archive is not None and view.servers:
                 draft.requeue(WAITING_S)  # The servers accept writes until they have stopped.
             else:
-                _delete_pod(work, why, draft)
+                _delete_pod(work, why, draft, now_s)
                 if spec.archive is not None:  # A wake-up must not take the stopping Pod for an interruption.
                     stopping = replace(
                         before, reason="Hibernating", message=f"Archiving stops because {why}."
@@ -109,7 +110,7 @@ def _track_pod(spec: ClusterSpec, view: ClusterView, draft: Draft, before: JobSt
         return archive_pod(*about, members, attempt, meta.operator_image, owner)
 
     if work is not None and (why := _why_replace(work, pod(0), view, now_s)):
-        _delete_pod(work, why, draft)
+        _delete_pod(work, why, draft, now_s)
         replaced = replace(before, reason=COPYING, message=f"The operator replaces the archive Pod: {why}.")
         _report(archive, replaced, {}, view, draft, now_s)
         return
@@ -126,7 +127,7 @@ def _track_pod(spec: ClusterSpec, view: ClusterView, draft: Draft, before: JobSt
         after = with_last_refusal(after, seen, names.archive_pod_name(meta.name))
         draft.do(CreatePod(pod(after.attempts), "Created the archive Pod for spec.archive."), WAITING_S)
     elif pod_action is PodAction.DELETE and work is not None:
-        _delete_pod(work, f"the Pod exited with reason {after.reason}", draft)
+        _delete_pod(work, f"the Pod exited with reason {after.reason}", draft, now_s)
     _report(archive, after, work.progress if work is not None else {}, view, draft, now_s)
 
 
@@ -156,6 +157,8 @@ def _obstacle(view: ClusterView, journal: JobStatus) -> str:
 
 def _why_replace(work: JobPod, wanted: Mapping[str, Any], view: ClusterView, now_s: float) -> str:
     """Explain why the Pod must be replaced, or return ""."""
+    if lost := node_loss(work, now_s):
+        return lost
     if work.exit_code == 0:
         return "the Pod was stopped"
     if (
@@ -222,9 +225,11 @@ def _report(
     draft.requeue(RUNNING_POLL_S if journal.reason == ARCHIVING else STARTING_POLL_S)
 
 
-def _delete_pod(work: JobPod, why: str, draft: Draft) -> None:
+def _delete_pod(work: JobPod, why: str, draft: Draft, now_s: float) -> None:
     because = f"Deleted archive Pod {work.name} because {why}."
-    draft.do(DeletePod(work.name, work.uid, work.resource_version, because), WAITING_S)
+    # The old process may survive a forced deletion, but two archivers cannot extend one timeline.
+    grace_s = 0 if node_loss(work, now_s) else None
+    draft.do(DeletePod(work.name, work.uid, work.resource_version, because, grace_s), WAITING_S)
 
 
 def _previous_fields(view: ClusterView) -> dict[str, Any]:

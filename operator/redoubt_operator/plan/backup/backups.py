@@ -32,6 +32,7 @@ from redoubt_operator.plan.core.jobs import (
     Phase,
     PodAction,
     advance_job,
+    node_loss,
     print_job_status,
     read_job_status,
     refused,
@@ -92,6 +93,8 @@ class Step:
     delete: JobPod | None = None
     event: tuple[str, str, str] | None = None
     """Type, reason and message."""
+    is_forced: bool = False
+    """Whether no kubelet would finish the deletion."""
 
 
 def next_step(
@@ -122,12 +125,18 @@ def next_step(
     if isinstance(spec, InvalidSpec):
         wrong = JobStatus(Phase.FAILED, reason="InvalidSpec", message="; ".join(spec.messages))
         return _failed_step(resource, journal, wrong, spec, now_s)
-    if work is not None and (failure := start_failure(work, RETURN_S, now_s)):
+    lost = node_loss(work, now_s)
+    if work is not None and work.pending_since_s is None and lost:
+        # No retry follows, because the old process could overwrite the objects of a second attempt.
+        report = {"reason": "NodeLost", "message": f"Pod {work.name} is lost, because {lost}."}
+        work = replace(work, exit_code=1, report=report)
+    elif work is not None and (failure := start_failure(work, RETURN_S, now_s)):
         report = {"reason": BlockerReason.POD_CANNOT_START.value, "message": failure}
         work = replace(work, exit_code=EXIT_TEMPFAIL, report=report)
     if journal.is_over:
         own = work if work is not None and work.owner_uid == meta["uid"] else None
-        return _clean_up(resource, spec, journal, source, own, expired, image, now_s)
+        step = _clean_up(resource, spec, journal, source, own, expired, image, now_s)
+        return replace(step, is_forced=bool(lost))
     if work is not None and work.owner_uid != meta["uid"]:
         message = (
             f"Pod {work.name} already exists and does not belong to this backup. Delete that Pod, or rename "
@@ -161,7 +170,7 @@ def next_step(
     if after.is_over and work is None:
         status["podDeleted"] = True
     event = _event(journal, after, status) or _waiting_event(resource, after, work, now_s)
-    return Step(status, create, delete, event)
+    return Step(status, create, delete, event, bool(lost))
 
 
 def _clean_up(

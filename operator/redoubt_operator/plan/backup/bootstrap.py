@@ -40,6 +40,7 @@ from redoubt_operator.plan.core.jobs import (
     Phase,
     PodAction,
     advance_job,
+    node_loss,
     read_job_status,
     start_failure,
     with_last_refusal,
@@ -145,8 +146,16 @@ def reconcile_bootstrap(spec: ClusterSpec, view: ClusterView, draft: Draft, now_
 
 
 def _report_stuck_pod(work: JobPod | None, draft: Draft, now_s: float) -> None:
-    """Report a Pod that cannot start. It has no time limit, because a failed bootstrap is never retried."""
-    if work is not None and (evidence := start_failure(work, START_GRACE_S, now_s)):
+    """Report a Pod that is stuck. It has no time limit, because a failed bootstrap is never retried."""
+    if work is not None and (lost := node_loss(work, now_s)):
+        # Only a person can tell that the old process has stopped, and no longer writes to the cluster.
+        hint = (
+            "Bring the node back. Otherwise, make sure that it is powered off, and run `kubectl taint node "
+            f"{work.node} node.kubernetes.io/out-of-service=nodeshutdown:NoExecute`."
+        )
+        evidence = f"Pod {work.name} cannot be replaced while {lost}."
+        draft.block(Blocker(BlockerReason.NOT_ANSWERING, evidence, hint))
+    elif work is not None and (evidence := start_failure(work, START_GRACE_S, now_s)):
         draft.block(
             Blocker(
                 BlockerReason.POD_CANNOT_START,

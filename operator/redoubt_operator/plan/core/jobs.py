@@ -133,6 +133,14 @@ def start_failure(work: JobPod | None, wait_s: float, now_s: float) -> str:
     return f"Pod {work.name} cannot start: {work.problem or 'Kubernetes reports no cause.'}"
 
 
+def node_loss(work: JobPod | None, now_s: float) -> str:
+    """Return a phrase if no kubelet will report the end of a Pod, or "". The process may still be running."""
+    if work is None or work.exit_code is not None:
+        return ""
+    is_overdue = work.grace_ends_s is not None and now_s - work.grace_ends_s >= START_GRACE_S
+    return f"node {work.node} does not respond" if work.is_node_silent or is_overdue else ""
+
+
 def _start_attempt(
     journal: JobStatus, blocked: str, now_s: float, attempts_max: int
 ) -> tuple[JobStatus, PodAction]:

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from redoubt_operator.model.actions import RecordEvent
+from redoubt_operator.model.actions import DeletePod, RecordEvent
 from redoubt_operator.model.observation import JobPod
 from redoubt_operator.model.timestamps import rfc3339
 from redoubt_operator.observe import projection
@@ -129,3 +129,51 @@ def test_an_archive_pod_that_cannot_start_is_reported_and_leaves_the_cluster_rea
     world.reconcile()
     assert [world.condition(one) for one in ("Archived", "Ready", "Stalled")] == ["False", "True", "False"]
     assert NO_CLAIM in message(world, "Archived")
+
+
+def running_with(ready: str, containers_ready: str = "True") -> dict[str, Any]:
+    conditions = [{"type": "Ready", "status": ready}, {"type": "ContainersReady", "status": containers_ready}]
+    return in_state("running") | {"conditions": conditions}
+
+
+@pytest.mark.parametrize("pod_status", [running_with("True"), running_with("False", "False")])
+def test_a_backup_on_a_live_node_keeps_running(pod_status) -> None:
+    status, events = run_backup(pod_status, 600)
+    assert (status["phase"], events) == ("Running", {})
+
+
+def test_a_backup_on_a_lost_node_fails_without_a_second_writer_of_its_name() -> None:
+    status, events = run_backup(running_with("False"), 30)
+    assert (condition(status, "Stalled"), status["attempts"]) == (("True", "NodeLost"), 1)
+    assert "BackupFailed" in events and status["podDeleted"]
+    assert step(backup(status), pod(running_with("False"), NOW_S)).is_forced
+
+
+def test_a_pod_that_never_started_is_replaced_although_its_node_does_not_confirm_the_deletion() -> None:
+    stuck = replace(pod({}, NOW_S), grace_ends_s=NOW_S + 330)
+    retried = step(backup({"phase": "Running", "attempts": 1}), stuck, now_s=NOW_S + 300)
+    later = step(backup(dict(retried.status)), stuck, now_s=NOW_S + 400)
+    assert [(one.delete is not None, one.is_forced) for one in (retried, later)] == [
+        (True, False),
+        (True, True),
+    ]
+    assert later.status["phase"] == "Pending"
+
+
+@pytest.mark.parametrize(("ready", "grace_periods"), [("True", []), ("False", [0])])
+def test_an_archive_pod_on_a_lost_node_is_replaced(ready, grace_periods) -> None:
+    world = World({**SMALL, "archive": STORE})
+    rounds(world, 20)
+    set_pod(world, "archive", running_with(ready), world.now_s)
+    deletions = [one for one in world.reconcile().actions if isinstance(one, DeletePod)]
+    assert [one.grace_period_s for one in deletions] == grace_periods
+    rounds(world, 2)
+    assert not world.archive.is_node_silent
+
+
+def test_a_bootstrap_pod_on_a_lost_node_stays_and_names_the_remedy() -> None:
+    world = World({**SMALL, "bootstrap": {"backup": {"name": "b", **STORE}}})
+    rounds(world, 20)
+    set_pod(world, "restore", running_with("False"), world.now_s)
+    rounds(world, 40)
+    assert world.restore.is_node_silent and "does not respond" in blockers(world)["NotAnswering"]
