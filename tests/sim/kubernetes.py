@@ -16,6 +16,7 @@ from dataclasses import replace
 from random import Random
 from typing import Any, Final
 
+from redoubt.cluster.cluster import Cluster
 from redoubt_operator.model import actions as do
 from redoubt_operator.model import names
 from redoubt_operator.model.actions import Action
@@ -40,6 +41,7 @@ from tests.redoubt_operator.size_model import SizeModel
 # The longest delays until a container restarts, and until the API reports a change.
 RESTART_MS_MAX: Final = 1_000
 REPORT_MS_MAX: Final = 1_000
+DEAF_MS: Final = 50  # The first process of a container has no signal handler yet, and misses a SIGTERM.
 GRACE_MS: Final = 30_000
 # Directives that refer to mounted files. The simulation has no passwords.
 MOUNTED: Final = frozenset({"requirepass-file", "masterauth-file"})
@@ -113,9 +115,13 @@ class Kubernetes:
             self._restart_later(placed)
 
     def delete(self, name: str, grace_ms: int = GRACE_MS) -> None:
-        """Delete a pod: SIGTERM, and SIGKILL after the grace period."""
+        """Delete a pod: SIGTERM, and SIGKILL after the grace period. A repetition can only shorten that."""
         placed = self.pods[name]
         if placed.pod.is_terminating and grace_ms:
+            if grace_ms // 1000 < (placed.pod.grace_period_s or 0):
+                self.changes += 1
+                placed.pod = replace(placed.pod, grace_period_s=grace_ms // 1000)
+                self.world.after(grace_ms, lambda: self._remove(placed))
             return
         self.changes += 1
         placed.pod = replace(
@@ -126,9 +132,15 @@ class Kubernetes:
         if grace_ms == 0 or has_never_run or (host is not None and host.node is None):
             self._remove(placed)
             return
-        if host is not None:
+        if host is not None and not self._misses_signals(placed, host):
             self.world.terminate(placed.address)
         self.world.after(grace_ms, lambda: self._remove(placed))
+
+    def _misses_signals(self, placed: Placed, host: Host) -> bool:
+        """A simulated server answers at once. A real one has its handler long before it can get a role."""
+        cluster = None if host.node is None else host.node.state.cluster
+        has_role = not isinstance(cluster, Cluster) or cluster.role.is_assigned
+        return not has_role and self.world.now_ms - 1000 * (placed.container.started_at_s or 0) <= DEAF_MS
 
     def lose_node(self, name: str) -> None:
         """Remove a Pod's machine and its Node object without notice."""

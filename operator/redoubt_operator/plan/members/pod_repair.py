@@ -9,6 +9,8 @@ The operator deletes a Pod in these cases:
 - The container is in CrashLoopBackOff after it ran well, and another member serves the shard.
 - A replica cannot reconnect to its master, although other replicas can.
 
+It also shortens the grace period of a deleted Pod whose server has missed its SIGTERM.
+
 These rules never delete a serving master or a volume. A Pod without a running process gets no grace period.
 A Pod that ran well stays in CrashLoopBackOff if a new Pod would lack memory (rollout/small_members.py).
 volume_replacement.py handles the Pods that would fail again on the same volume.
@@ -30,6 +32,7 @@ from redoubt_operator.model.container_failures import (
     lacked_database,
     lacked_memory,
 )
+from redoubt_operator.model.member_status import Phase
 from redoubt_operator.model.names import SECRET_KEY, config_map_name
 from redoubt_operator.model.observation import ContainerState, Termination, Unknown
 from redoubt_operator.model.timestamps import seconds
@@ -52,6 +55,7 @@ RECOVERED_S: Final = 60.0  # A container that runs this long after a crash count
 STUCK_S: Final = 5.0  # A younger Pod may still be waiting for its node, volume or image.
 UNSCHEDULED_S: Final = 30.0  # A running scheduler has reported on a Pod by then.
 LINK_DOWN_S: Final = 60.0  # Links reconnect within a second. A full sync does not count as a lost link.
+KILL_S: Final = 1  # The shortest grace period that keeps a Pod until its process has ended.
 UNREACHABLE_S: Final = 5.0  # A server that is unreachable for longer is reported.
 
 SIDECAR_HINT: Final = "Correct the container in spec.podTemplate, or in the webhook that injects it."
@@ -84,6 +88,7 @@ def repair_pods(spec: ClusterSpec, view: ClusterView, shard: Shard, draft: Draft
             case ServerState.UNREACHABLE:
                 _report_unreachable(view, shard, server, draft, now_s)
             case ServerState.REACHABLE:
+                end_missed_deletion(shard, server, draft, now_s)
                 _replace_disconnected(view, shard, server, draft, now_s)
                 _report_sidecar(server, draft)
 
@@ -129,6 +134,25 @@ def _delete_lost(view: ClusterView, server: Server, draft: Draft) -> None:
         what = "no longer exists" if host is None else "is out of service"
         because = f"Deleted Pod {pod.name} because its node {pod.node} {what}."
     draft.do(pod_deletion(server, because, grace_period_s=0), WAITING_S)
+
+
+def end_missed_deletion(shard: Shard, server: Server, draft: Draft, now_s: float) -> None:
+    """Have the kubelet kill a server that was deleted during its start, and still runs.
+
+    The kernel drops a SIGTERM that reaches a container's first process before its first line of Python. The
+    server would then hold its volume for the whole grace period, which is an hour in a hibernation.
+    """
+    pod, status = server.pod, server.status
+    if status is None or status.terminating or pod.deleting_since_s is None or pod.grace_period_s == KILL_S:
+        return
+    has_missed = (pod.container.started_at_s or 0.0) >= pod.deleting_since_s - STUCK_S
+    # Such a server has only what it has loaded, or what its master also has.
+    is_spare = server is not shard.master and (shard.master is not None or status.phase is not Phase.ASSIGNED)
+    if has_missed and is_spare and not server.is_serving_master:
+        draft.requeue(WAITING_S)
+        if now_s - max(pod.deleting_since_s, pod.container.started_at_s or 0.0) >= STUCK_S:
+            because = f"Killing Pod {pod.name}, which was deleted during its start and has missed the signal."
+            draft.do(pod_deletion(server, because, grace_period_s=KILL_S), WAITING_S)
 
 
 def _report_stopped_node(view: ClusterView, shard: Shard, server: Server, draft: Draft) -> None:

@@ -25,6 +25,7 @@ from redoubt_operator.plan.core.draft import UNHURRIED_S, WAITING_S, Blocker, Dr
 from redoubt_operator.plan.core.messages import counted, named
 from redoubt_operator.plan.core.view import ClusterView, ServerState, Shard
 from redoubt_operator.plan.failover.unwritable_master import gets_room, has_snapshot_room
+from redoubt_operator.plan.members.pod_repair import end_missed_deletion
 from redoubt_operator.plan.members.volume_replacement import is_reloading_damaged_files
 from redoubt_operator.plan.rollout.rolling_update import has_large_successor
 from redoubt_operator.plan.sites.switchover import is_switchover_under_way
@@ -193,6 +194,8 @@ def hibernate(view: ClusterView, differences: Iterable[Difference], draft: Draft
         draft.requeue(WAITING_S)  # A running slot migration finishes by itself.
         return
     for shard in view.shards:
+        for server in shard.servers:
+            end_missed_deletion(shard, server, draft, now_s)
         if shard.master is not None and shard.master.pod.name in unwritten:
             draft.requeue(WAITING_S)
         elif shard.master is not None and (volumes := _failing_volumes(shard, now_s)):
