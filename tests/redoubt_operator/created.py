@@ -82,6 +82,7 @@ def claim_of(manifest: Mapping[str, Any]) -> Claim:
         class_name=manifest["spec"].get("storageClassName", "standard"),
         owner_uid=metadata.get("ownerReferences", [{}])[0].get("uid", ""),
         request=metadata["annotations"].get(names.ANNOTATION_REQUEST, ""),
+        memory=metadata["annotations"].get(names.ANNOTATION_MEMORY, ""),
         bootstrap=metadata["annotations"][names.ANNOTATION_BOOTSTRAP],
     )
 
@@ -95,7 +96,11 @@ def patched(claim: Claim, patch: Mapping[str, Any]) -> Claim:
         claim = replace(claim, owner_uid=owners[0]["uid"] if owners else "")
     if metadata.get("labels"):
         claim = replace(claim, is_retired=metadata["labels"].get(names.LABEL_RETIRED) is not None)
-    fields = {names.ANNOTATION_BOOTSTRAP: "bootstrap", names.ANNOTATION_REPLACED: "replaced"}
+    fields = {
+        names.ANNOTATION_BOOTSTRAP: "bootstrap",
+        names.ANNOTATION_REPLACED: "replaced",
+        names.ANNOTATION_MEMORY: "memory",
+    }
     for name, text in metadata.get("annotations", {}).items():
         claim = replace(claim, **{fields[name]: text or ""})
     return claim

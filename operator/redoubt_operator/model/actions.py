@@ -205,7 +205,7 @@ class PatchMetadata:
 
 @dataclass(frozen=True, slots=True)
 class PatchClaim:
-    """Merge-patch a claim's owner reference (new reclaim policy) or requested size (expansion)."""
+    """Merge-patch a claim's metadata, such as its owner reference, or its requested size (expansion)."""
 
     claim: str
     uid: str

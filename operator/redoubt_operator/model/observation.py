@@ -210,6 +210,7 @@ class Claim:
     bootstrap: str = ""  # annotation redoubt.dev/bootstrapped-from, which earlier versions did not set
     metadata: CustomMetadata = field(default_factory=dict)  # Empty unless spec.objectMetadata was applied.
     request: str = ""  # annotation redoubt.dev/storage-request, which earlier versions did not set
+    memory: str = ""  # annotation redoubt.dev/memory, which earlier versions did not set
 
     @property
     def is_blank(self) -> bool:

@@ -87,7 +87,7 @@ from redoubt_operator.plan.owned.api_errors import report_api_errors
 from redoubt_operator.plan.owned.disruption_budgets import reconcile_disruption_budgets
 from redoubt_operator.plan.owned.name_conflicts import report_name_conflicts
 from redoubt_operator.plan.owned.object_metadata import reconcile_object_metadata
-from redoubt_operator.plan.owned.volumes import reconcile_volumes
+from redoubt_operator.plan.owned.volumes import reconcile_volumes, retain_volumes
 from redoubt_operator.plan.placement.member_moves import move_members, with_member_move
 from redoubt_operator.plan.rollout.hibernation import hibernate, should_hibernate
 from redoubt_operator.plan.rollout.in_place_resize import resize_pods_in_place
@@ -182,6 +182,7 @@ def plan(
     )
     if is_paused:
         follow_master(effective, view, draft)
+        retain_volumes(effective, view, draft)
     else:
         for blocker in filter(None, (too_small, step.blocker)):
             draft.block(blocker)

@@ -55,3 +55,13 @@ def test_deleting_the_volumes_starts_an_empty_cluster():
     world.volumes.clear()
     world.converge()
     assert [world.master(shard).server.keys for shard in range(3)] == [0, 0, 0]
+
+
+def test_a_pause_delays_the_policy_delete_but_not_the_policy_retain():
+    world = running({"storage": {**STORAGE, "reclaim": "Delete"}})
+    assert all(claim.owner_uid for claim, _ in world.volumes.values())
+    world.annotate(paused="true")
+    for policy in ("Retain", "Delete"):
+        world.edit(storage={**STORAGE, "reclaim": policy})
+        world.reconcile()
+        assert not any(claim.owner_uid for claim, _ in world.volumes.values())

@@ -13,6 +13,7 @@ from redoubt_operator.model.certificate import CA_BUNDLE, CERTIFICATE, KEY
 from redoubt_operator.model.custom_metadata import with_metadata
 from redoubt_operator.model.observation import ClusterMeta, Manifest, Observation, Unknown
 from redoubt_operator.model.selector_tags import is_tag
+from redoubt_operator.plan.manifests.volume_memory import memory_record
 from redoubt_operator.resource import directives
 from redoubt_operator.resource.spec import ClusterSpec
 from redoubt_operator.resource.storage import Reclaim
@@ -137,6 +138,7 @@ def claim(spec: ClusterSpec, meta: ClusterMeta, shard: int, serial: int, size: s
     label_member(manifest, shard, serial)
     manifest["metadata"]["annotations"] = {
         names.ANNOTATION_BOOTSTRAP: names.NOT_BOOTSTRAPPED,
+        names.ANNOTATION_MEMORY: memory_record(spec),
         names.ANNOTATION_REQUEST: spec.storage.request,
     }
     # Argo CD before version 3 tracks an application's objects by this label. Argo CD would prune an ownerless

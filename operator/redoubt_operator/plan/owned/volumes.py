@@ -1,4 +1,4 @@
-"""Reconcile the owner and the size of each PersistentVolumeClaim.
+"""Reconcile the owner, the size and the memory record of each PersistentVolumeClaim.
 
 Only `storage.reclaim: Delete` gives a claim an owner reference. Claims grow and never shrink. An
 expansion is complete only when the claim reports the capacity. A new volume that has proved too small is
@@ -10,18 +10,21 @@ from typing import Final
 from redoubt_operator.model.actions import DeleteClaim, PatchClaim
 from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.conditions import Reconciling
+from redoubt_operator.model.names import ANNOTATION_MEMORY
 from redoubt_operator.model.observation import Claim
 from redoubt_operator.plan.core.conditions import age_s
 from redoubt_operator.plan.core.containment import is_redundant
 from redoubt_operator.plan.core.draft import UNHURRIED_S, WAITING_S, Blocker, Draft
 from redoubt_operator.plan.core.view import ClusterView, Server, Shard, matches_storage
 from redoubt_operator.plan.manifests import objects
+from redoubt_operator.plan.manifests.volume_memory import memory_record
 from redoubt_operator.resource import quantity
 from redoubt_operator.resource.spec import ClusterSpec
 from redoubt_operator.resource.storage import Reclaim
 
 EXPANSION_S: Final = 300.0  # A cloud disk and its file system grow within about two minutes.
 SIZE_LIMITS: Final = ("requests.storage=", "per PersistentVolumeClaim is")  # Phrases of the API server.
+RETAINED: Final = "spec.storage.reclaim is Retain."
 
 
 def reconcile_volumes(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s: float) -> None:
@@ -38,6 +41,19 @@ def reconcile_volumes(spec: ClusterSpec, view: ClusterView, draft: Draft, now_s:
         draft.requeue(UNHURRIED_S)
         if age_s(view.seen, Reconciling.name, "True", now_s) >= EXPANSION_S:
             draft.block(_not_expanded(waiting[0]))
+
+
+def retain_volumes(spec: ClusterSpec, view: ClusterView, draft: Draft) -> None:
+    """Apply `reclaim: Retain` to a paused cluster, whose deletion would otherwise delete the volumes."""
+    if spec.storage is None or spec.storage.reclaim is not Reclaim.RETAIN:
+        return
+    for shard in view.shards:
+        for claim in (*shard.claims, *shard.retired):
+            if claim.owner_uid and not claim.is_terminating:
+                patch = {"metadata": {"ownerReferences": None}}
+                draft.do(
+                    PatchClaim(claim.name, claim.uid, claim.resource_version, patch, RETAINED), WAITING_S
+                )
 
 
 def is_on_trial(view: ClusterView, shard: Shard, member: Server) -> bool:
@@ -115,15 +131,19 @@ def _not_expanded(claim: Claim) -> Blocker:
 def _reconcile_claim(spec: ClusterSpec, view: ClusterView, claim: Claim, draft: Draft) -> None:
     if spec.storage is None or claim.is_terminating:
         return
-    patch: dict[str, object] = {}
+    metadata: dict[str, object] = {}
     reasons = []
     meta = view.seen.meta
     if spec.storage.reclaim is Reclaim.DELETE and claim.owner_uid != meta.uid:
-        patch["metadata"] = {"ownerReferences": [objects.owner_reference(meta)]}
+        metadata["ownerReferences"] = [objects.owner_reference(meta)]
         reasons.append("spec.storage.reclaim is Delete.")
     elif spec.storage.reclaim is Reclaim.RETAIN and claim.owner_uid:
-        patch["metadata"] = {"ownerReferences": None}
-        reasons.append("spec.storage.reclaim is Retain.")
+        metadata["ownerReferences"] = None
+        reasons.append(RETAINED)
+    if not claim.is_retired and claim.memory != (record := memory_record(spec)):
+        metadata["annotations"] = {ANNOTATION_MEMORY: record}
+        reasons.append("Recording the memory of the volume's member.")
+    patch: dict[str, object] = {"metadata": metadata} if metadata else {}
     # A claim of another class is about to be replaced, and a revert could not undo its expansion.
     can_grow = matches_storage(spec, claim) and not claim.is_retired and claim.phase != "Pending"
     if can_grow and _bytes(spec.storage.size) > _bytes(claim.size_requested) > 0:

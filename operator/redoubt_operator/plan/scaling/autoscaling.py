@@ -25,6 +25,7 @@ from redoubt_operator.plan.core.cache_curve import cache_curve
 from redoubt_operator.plan.core.conditions import previous_condition
 from redoubt_operator.plan.core.draft import SOON_S, Draft
 from redoubt_operator.plan.core.view import ClusterView
+from redoubt_operator.plan.manifests.volume_memory import recorded_specs
 from redoubt_operator.plan.scaling.hit_ratio_target import HitRatioTarget
 from redoubt_operator.plan.scaling.last_step import Step, Trigger, confirm_step, record_step, undoing_step
 from redoubt_operator.plan.scaling.load import Situation, load_of
@@ -37,6 +38,7 @@ from redoubt_operator.resource.maxmemory import maxmemory_for, memory_limit_byte
 from redoubt_operator.resource.memory import Resources
 from redoubt_operator.resource.quantity import format_bytes
 from redoubt_operator.resource.spec import ClusterSpec, read_spec
+from redoubt_operator.resource.spec_in_effect import STATUS_FIELD
 
 RESHARDING_REASONS: Final = ("SlotsMove", "ShardsChange")  # Of the condition Reconciling.
 RESHARDING_BLOCKERS: Final = (BlockerReason.NO_HEADROOM, BlockerReason.MOVE_FAILS)
@@ -46,7 +48,17 @@ REBALANCE_TIMEOUT_S: Final = 300  # A rebalance that cannot be planned must not 
 
 def with_autoscaled_size(spec: ClusterSpec, seen: Observation) -> ClusterSpec:
     """Return the spec with the size that the autoscaler has chosen."""
-    return _resized(spec, seen.status)
+    return _resized(spec, _status_row(spec, seen))
+
+
+def _status_row(spec: ClusterSpec, seen: Observation) -> Mapping[str, Any]:
+    """Return `status.autoscaling`. A new cluster resumes with the memory that its retained volumes had."""
+    if spec.autoscaling is None or spec.autoscaling.memory is None or STATUS_FIELD in seen.status:
+        return seen.status.get("autoscaling") or {}
+    asked = _spec_size(spec)
+    limit_bytes = max((memory_limit_bytes(one) or 0 for one in recorded_specs(seen)), default=0)
+    resumed = {"askedFor": str(asked), **_status_fields(replace(asked, memory_bytes=limit_bytes))}
+    return seen.status.get("autoscaling") or (resumed if limit_bytes > asked.memory_bytes else {})
 
 
 def previous_resources(asked: ClusterSpec, seen: Observation) -> Resources | None:
@@ -64,17 +76,17 @@ def autoscaled_fields(resource: Mapping[str, Any]) -> dict[str, Any]:
     spec = read_spec(resource.get("spec") or {})
     if not isinstance(spec, ClusterSpec):
         return {}
-    resized = _resized(spec, resource.get("status") or {})
+    resized = _resized(spec, (resource.get("status") or {}).get("autoscaling") or {})
     fields: dict[str, Any] = {"shards": resized.shards} if resized.shards != spec.shards else {}
     if resized.resources != spec.resources:
         fields["resources"] = {"requests": resized.resources.requests, "limits": resized.resources.limits}
     return fields
 
 
-def _resized(spec: ClusterSpec, status: Mapping[str, Any]) -> ClusterSpec:
+def _resized(spec: ClusterSpec, row: Mapping[str, Any]) -> ClusterSpec:
     if spec.autoscaling is None or spec.autoscaling.mode is ScalingMode.RECOMMEND:
         return spec
-    size = _current_size(spec, status.get("autoscaling") or {})
+    size = _current_size(spec, row)
     return replace(spec, shards=size.shards, resources=_resources(spec, size.memory_bytes))
 
 
@@ -93,7 +105,7 @@ def autoscale(asked: ClusterSpec, view: ClusterView, draft: Draft, now_s: float)
     scaling = asked.autoscaling
     if scaling is None:
         return
-    before = view.seen.status.get("autoscaling") or {}
+    before = _status_row(asked, view.seen)
     size = _current_size(asked, before)
     row: dict[str, Any] = dict(before) if before.get("askedFor") == str(_spec_size(asked)) else {}
     if any(row.get(name) != value for name, value in _status_fields(size).items()):

@@ -2,6 +2,7 @@
 
 With too little memory, a new replica never completes its full sync, or the new master rejects every write.
 The memory fields then keep their values from `status.lastValidSpec`, and the rest of the spec takes effect.
+A new cluster finds those values on its retained volumes (manifests/volume_memory.py).
 Each reconcile checks again, so the reduction starts by itself after a scale-out or a deletion of keys.
 
 A cache may shrink, because its members evict first (config/live_config.py).
@@ -26,6 +27,7 @@ from redoubt_operator.plan.core.conditions import CACHE_POLICIES
 from redoubt_operator.plan.core.draft import Blocker
 from redoubt_operator.plan.core.view import ClusterView, Server, Shard
 from redoubt_operator.plan.core.view_builder import build_view
+from redoubt_operator.plan.manifests.volume_memory import recorded_specs, with_memory_of
 from redoubt_operator.plan.scaling.autoscaling import with_autoscaled_size
 from redoubt_operator.plan.scaling.headroom import limit_bytes
 from redoubt_operator.resource.maxmemory import (
@@ -54,7 +56,7 @@ def with_enough_memory(
     spec: ClusterSpec, origin: SpecOrigin, seen: Observation
 ) -> tuple[ClusterSpec, SpecOrigin, Blocker | None]:
     """Return the spec to run with its origin, and the blocker if that spec has the previous memory fields."""
-    previous = seen.status.get(STATUS_FIELD, "")
+    previous = seen.status.get(STATUS_FIELD) or _spec_of_volumes(spec, origin, seen)
     earlier = None if origin.text in ("", previous) else stored_spec(previous)
     if earlier is None or isinstance(seen.pods, Unknown) or isinstance(seen.claims, Unknown):
         return spec, origin, None
@@ -74,12 +76,20 @@ def with_enough_memory(
     return mixed, replace(origin, text=spec_text(held)), blocker
 
 
+def _spec_of_volumes(spec: ClusterSpec, origin: SpecOrigin, seen: Observation) -> str:
+    """Return the spec of a new cluster with the most memory that its retained volumes have had, or ""."""
+    recorded = max(recorded_specs(seen), key=_room_bytes, default=None)
+    if recorded is None or not origin.text:
+        return ""
+    return spec_text(with_memory_of(recorded, spec, json.loads(origin.text)))
+
+
 def _room_bytes(spec: ClusterSpec) -> float:
     return member_memory.room_bytes(spec, memory_limit_bytes(spec))
 
 
 def _objection(spec: ClusterSpec, view: ClusterView, fields: str) -> Blocker | None:
-    shards = [one for one in view.shards if one.was_formed and not one.is_empty]
+    shards = [one for one in view.shards if (one.was_formed and not one.is_empty) or _is_adopting(view, one)]
     room_bytes = _room_bytes(spec)
     if not shards:
         return None
@@ -101,6 +111,12 @@ def _objection(spec: ClusterSpec, view: ClusterView, fields: str) -> Blocker | N
             hint = "The operator checks the change when a member of the shard has loaded its data."
             return Blocker(BlockerReason.MEMORY_TOO_SMALL, evidence, hint)
     return None
+
+
+def _is_adopting(view: ClusterView, shard: Shard) -> bool:
+    """Return whether a shard has the volumes of an earlier cluster, whose data no master serves yet."""
+    retained = (one for one in shard.claims if one.created_at_s < view.seen.meta.created_at_s)
+    return shard.master is None and any(not one.is_blank for one in retained)
 
 
 def _is_spreading(spec: ClusterSpec, view: ClusterView, shards: int) -> bool:

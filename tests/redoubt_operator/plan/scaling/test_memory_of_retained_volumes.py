@@ -1,0 +1,81 @@
+"""A new cluster on retained volumes never gives their data less memory than the data needs."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from tests.redoubt_operator.plan.scaling.test_memory_with_shards import KEYS, MIB, Sized, memory
+from tests.redoubt_operator.views import blockers
+
+SESSIONS = {"storage": {"size": "1Gi"}, "memory": {"evictionPolicy": "volatile-lru"}}
+
+
+class Retained(Sized):
+    """A cluster of 512Mi with volumes, which remembers the limits that its Pods have had."""
+
+    def __init__(self, shards, shard_mib):
+        self.limits_mib = set()
+        super().__init__(shards, 512, shard_mib)
+        self.edit(**SESSIONS)
+        self.converge(200)
+
+    def step(self):
+        super().step()
+        self.limits_mib |= {one.pod.memory_limit_bytes // MIB for one in self.hosts.values()}
+
+    def recreate(self, **fields):
+        for name in list(self.hosts):
+            self.delete(name)
+        while self.hosts:
+            self.step()
+        self.objects.clear()
+        self.status, self.meta = {}, replace(self.meta, created_at_s=self.now_s)
+        self.edit(**fields)
+        for _ in range(120):
+            self.reconcile()
+            self.step()
+
+    def current_limits_mib(self):
+        return {one.pod.memory_limit_bytes // MIB for one in self.hosts.values()}
+
+
+@pytest.mark.parametrize("shards", [1, 3])
+@pytest.mark.parametrize("smaller", [memory(192), {"podTemplate": memory(192)}])
+def test_a_limit_that_the_data_would_not_fit_is_withheld(shards, smaller):
+    world = Retained(shards, 143)
+    world.recreate(**smaller)
+    assert world.limits_mib == {512}
+    assert (world.condition("Ready"), world.condition("Stalled")) == ("True", "True")
+    assert list(blockers(world)) == ["MemoryTooSmall"]
+    assert [world.master(one).server.keys for one in range(shards)] == [KEYS] * shards
+    world.recreate()  # The volumes have kept their record.
+    assert world.limits_mib == {512}
+
+
+@pytest.mark.parametrize(("shard_mib", "limit_mib"), [(20, 192), (143, 512), (143, 1024)])
+def test_a_limit_that_the_data_fits_takes_effect(shard_mib, limit_mib):
+    world = Retained(3, shard_mib)
+    world.recreate(**memory(limit_mib))
+    assert (world.current_limits_mib(), list(blockers(world))) == ({limit_mib}, [])
+
+
+def test_a_cache_starts_with_its_new_limit():
+    world = Retained(1, 143)
+    world.recreate(**memory(192), memory={"evictionPolicy": "allkeys-lru"})
+    assert (world.current_limits_mib(), list(blockers(world))) == ({192}, [])
+
+
+def test_an_autoscaled_cluster_resumes_with_the_memory_of_its_volumes():
+    world = Retained(1, 143)
+    world.recreate(**memory(192), autoscaling={"memory": {"min": "192Mi", "max": "1Gi"}})
+    assert (world.limits_mib, list(blockers(world))) == ({512}, [])
+
+
+@pytest.mark.parametrize("record", ["", "{", '{"resources":5}'])
+def test_volumes_without_a_readable_record_start_with_the_spec(record):
+    world = Retained(1, 20)
+    world.volumes = {name: (replace(one, memory=record), disk) for name, (one, disk) in world.volumes.items()}
+    world.recreate(**memory(192))
+    assert (world.current_limits_mib(), world.condition("Ready")) == ({192}, "True")
