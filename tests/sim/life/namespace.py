@@ -85,7 +85,9 @@ class Namespace:
         log.info("backup controller: creates %s %s", manifest["kind"], manifest["metadata"]["name"])
         return self._add(manifest)
 
-    async def delete(self, resource: Resource, namespace: str, name: str, uid: str) -> None:
+    async def delete(
+        self, resource: Resource, namespace: str, name: str, uid: str, grace_period_s: int | None = None
+    ) -> None:
         self._objects[resource.kind].pop(name, None)
 
     async def apply_status(
