@@ -48,7 +48,8 @@ def orphaned_slots(
         followed = (one.status.master_id for one in servers if one.status)
         if owner := next((one for one in followed if one in orphans), None):
             found[index] = OrphanedSlots(orphans.pop(owner))
-    unidentified = vacant.keys() - found.keys() - set(targets)
+    # A target's volumes count too, because an earlier guess can have made that shard look new in the status.
+    unidentified = vacant.keys() - found.keys()
     read = {one.pod.claim for index in unidentified for one in vacant[index] if one.node_id}
     unread = [
         one
@@ -58,7 +59,7 @@ def orphaned_slots(
     initial = slot_ranges(len(held))
     pairs = sorted(
         (-sum(one.last - one.first + 1 for one in intersection(slots, [initial[index]])), index, owner)
-        for index in unidentified
+        for index in unidentified - set(targets)
         for owner, slots in orphans.items()
     )
     for _, index, owner in pairs:
