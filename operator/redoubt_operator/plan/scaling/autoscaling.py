@@ -124,7 +124,8 @@ def autoscale(asked: ClusterSpec, view: ClusterView, draft: Draft, now_s: float)
         return
     is_blocked = _is_resharding_blocked(draft)
     actual = replace(size, shards=len(view.shards)) if is_blocked else size
-    now = Situation(asked, scaling, actual, load, _target(asked, scaling, actual, view), row, now_s)
+    target = _target(asked, scaling, actual, view)
+    now = Situation(asked, scaling, actual, load, target, row, now_s, is_blocked)
     # A cache evicts at the start of a scale-down, so the undoing does not wait for the rolling update.
     step = undoing_step(now) if load.rates_since_s >= changed_s else None
     if step is None:
@@ -156,7 +157,7 @@ def _next_step(now: Situation, draft: Draft, *, has_rates: bool) -> Step | None:
     if growth.step is not None or growth.rebalance:
         end_window(now.row)
         return growth.step
-    return scale_down(now) if has_rates and not _is_resharding_blocked(draft) else None
+    return scale_down(now) if has_rates and not now.is_resharding_blocked else None
 
 
 def _awaits_rebalance(row: dict[str, Any], view: ClusterView, draft: Draft, now_s: float) -> bool:

@@ -74,6 +74,7 @@ class Situation:
     target: HitRatioTarget | None  # None without a target hit ratio or without an estimate.
     row: dict[str, Any]
     now_s: float
+    is_resharding_blocked: bool = False
 
     @property
     def target_miss_ratio(self) -> float | None:
