@@ -65,7 +65,7 @@ class Life:
         if self.standby is not None:
             self.scattered.remote_writer_of = self.standby.writer_of
         self.verdicts = Verdicts(cluster, self.disturbances)
-        cluster.kubernetes.on_status_write = self._check_failure
+        cluster.kubernetes.on_status_write = self._status_written
         self.earlier_layouts: list[Layout] = []  # for the step `revert`
         self.last_victim: Placed | None = None
         # The lines that the current step prints into a transcript.
@@ -132,6 +132,11 @@ class Life:
             self.verdicts.check()
         for check in filter(None, (self.copies, self.synchronous)):
             check.sample()
+
+    def _status_written(self) -> None:
+        if self.copies is not None:
+            self.copies.excuse_normal_losses()  # The operator may delete a Pod before the next sample.
+        self._check_failure()
 
     def _check_failure(self) -> None:
         """Helm watches the status, so it also acts on a failure that ends before the next sample."""
