@@ -50,6 +50,8 @@ class ReplicationHook:
         self.origin = 0
         # Writes must be fed, because a backlog exists. The hot path tests only this flag.
         self.is_feeding = False
+        # `feed_incidental` is running.
+        self.is_incidental = False
         # The replicated deletions of keys that have expired or moved. Their loss is no lost write.
         self.incidental_applied = 0
         # This server has accepted writes since its dataset last matched another server's.

@@ -77,7 +77,9 @@ class Replication(ReplicationHook):
 
     def feed_incidental(self, database: int, argv: list[bytes]) -> None:
         written_offset = self.stream.written_offset
+        self.is_incidental = True
         self.stream.feed(database, argv)
+        self.is_incidental = False
         self.stream.written_offset = written_offset
 
     def count_as_write(self, offset: int) -> None:

@@ -88,6 +88,8 @@ class UnsavedWrites(ChangeListener):
 
     def changed(self, database: int, argv: list[bytes]) -> None:
         """Handle a write that is about to be appended to the replication stream."""
+        if self.state.replication.is_incidental and argv[0] != b"CLUSTER":
+            return  # A lost expiry or message is no lost write, but the batches of a slot import become one.
         self._last_write_offset = self.state.replication.offset + 1
         self._mark_if_unsaved(self._last_write_offset)
         if self._marks_next_write:
