@@ -207,7 +207,7 @@ def _start_moves(
             # The data may have grown since the plan was made.
             shortfall = headroom_shortfall(view, {(move.source, move.target): move.slots}, spec)
             source, sink = view.shards[move.source], view.shards[move.target]
-            is_needed = source.is_leaving or sink.is_empty
+            is_needed = _is_needed(view, move.source, move.target)
             if shortfall and not is_needed:
                 journal = _give_up(view, journal, move, shortfall, draft, now_s)
                 continue
@@ -226,6 +226,11 @@ def _start_moves(
             move = replace(move, state=MigrationState.MOVING, retry_at="")
         moves.append(move)
     return journal.with_moves(moves)
+
+
+def _is_needed(view: ClusterView, source: int, sink: int) -> bool:
+    """Return whether a migration changes the shard count. Any other only improves the balance."""
+    return view.shards[source].is_leaving or view.shards[sink].is_empty
 
 
 def _start_move(spec: ClusterSpec, view: ClusterView, move: PlannedMigration, draft: Draft) -> bool:
@@ -381,6 +386,10 @@ def _plan_moves(
     request = _request(view)
     is_requested = _is_requested(view, journal) and not _needs_placement(view)
     full = headroom_shortfall(view, moves, spec)
+    if full and _needs_placement(view):  # A full shard must not block the scale-out that relieves another.
+        needed = {pair: slots for pair, slots in moves.items() if _is_needed(view, *pair)}
+        if needed and not headroom_shortfall(view, needed, spec):
+            moves, full = needed, ""
     if full:
         if is_requested:
             return _record_rebalance(view, journal, request, "Refused", full, draft, now_s)
