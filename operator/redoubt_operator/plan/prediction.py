@@ -136,7 +136,9 @@ def _claim_patches(planned: Plan, view: ClusterView) -> tuple[PatchClaim, ...]:
     """Leave out the volumes on trial, which the operator replaces after a failure that only it can see."""
     replicas = ((shard, one) for shard in view.shards for one in shard.replicas)
     on_trial = {one.pod.claim for shard, one in replicas if is_on_trial(view, shard, one)}
-    return tuple(one for one in planned.actions if isinstance(one, PatchClaim) and one.claim not in on_trial)
+    patches = (one for one in planned.actions if isinstance(one, PatchClaim) and one.claim not in on_trial)
+    # `check` tries only the first patch, and an expansion is the likeliest to be refused.
+    return tuple(sorted(patches, key=lambda one: "spec" not in one.patch))
 
 
 def _growth(spec: ClusterSpec, view: ClusterView) -> Usage:
