@@ -18,7 +18,7 @@ from redoubt_operator.model.observation import Observation, Unknown
 from redoubt_operator.model.user_requests import UserReport
 from redoubt_operator.plan.auth.connection_secret import client_endpoint, reconcile_connection_secret
 from redoubt_operator.plan.auth.member_keys import reconcile_member_keys
-from redoubt_operator.plan.auth.passwords import reconcile_passwords, with_mounted_secret
+from redoubt_operator.plan.auth.passwords import reconcile_passwords, retain_record, with_mounted_secret
 from redoubt_operator.plan.auth.requested_users import decide_users, with_requested_users
 from redoubt_operator.plan.backup.archive import reconcile_archive
 from redoubt_operator.plan.backup.bootstrap import (
@@ -134,6 +134,7 @@ from redoubt_operator.plan.status.cluster_status import (
 from redoubt_operator.plan.status.suspect_fields import name_suspect_fields
 from redoubt_operator.plan.tls.certificates import reconcile_certificate
 from redoubt_operator.plan.tls.phases import reconcile_tls_phase, with_tls_phase
+from redoubt_operator.plan.tls.retained_ca import retain_ca
 from redoubt_operator.resource.failover import Failover
 from redoubt_operator.resource.spec import ClusterSpec, InvalidSpec
 from redoubt_operator.resource.spec_in_effect import STATUS_FIELD, UNRECORDED, SpecOrigin
@@ -183,6 +184,8 @@ def plan(
     if is_paused:
         follow_master(effective, view, draft)
         retain_volumes(effective, view, draft)
+        retain_record(effective, view, draft)
+        retain_ca(effective, view.seen, draft)
     else:
         for blocker in filter(None, (too_small, step.blocker)):
             draft.block(blocker)

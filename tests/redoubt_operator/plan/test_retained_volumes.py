@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from redoubt_operator.model.actions import CreatePod
+from redoubt_operator.model.certificate_actions import RetainCa
 from redoubt_operator.plan.manifests import pods
+from redoubt_operator.plan.planner import plan
 from tests.redoubt_operator.world import World, running
 
 STORAGE = {"size": "1Gi"}
@@ -58,10 +62,15 @@ def test_deleting_the_volumes_starts_an_empty_cluster():
 
 
 def test_a_pause_delays_the_policy_delete_but_not_the_policy_retain():
-    world = running({"storage": {**STORAGE, "reclaim": "Delete"}})
+    world = running({"storage": {**STORAGE, "reclaim": "Delete"}, "tls": {"mode": "Required"}})
     assert all(claim.owner_uid for claim, _ in world.volumes.values())
     world.annotate(paused="true")
     for policy in ("Retain", "Delete"):
         world.edit(storage={**STORAGE, "reclaim": policy})
         world.reconcile()
         assert not any(claim.owner_uid for claim, _ in world.volumes.values())
+        seen = world.observe()
+        assert not seen.passwords.owner_uid
+        seen = replace(seen, certificates=replace(seen.certificates, retained_ca=None))
+        copies = [one for one in plan(world.spec, seen, world.now_s).actions if isinstance(one, RetainCa)]
+        assert [one.outlives_cluster for one in copies] == [True] * (policy == "Retain")

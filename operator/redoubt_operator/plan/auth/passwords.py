@@ -105,6 +105,15 @@ def reconcile_passwords(spec: ClusterSpec, view: ClusterView, draft: Draft, now_
     _advance_record(spec, view, auth, kept, record, draft, now_s)
 
 
+def retain_record(spec: ClusterSpec, view: ClusterView, draft: Draft) -> None:
+    """Apply `storage.reclaim: Retain` to the password record of a paused cluster."""
+    kept = view.seen.passwords
+    if kept is None or isinstance(kept, Unknown) or kept.record is None:
+        return
+    if kept.owner_uid and objects.retains_secrets(spec):
+        draft.do(StorePasswords(kept.record, kept.resource_version, True, "spec.storage.reclaim is Retain."))
+
+
 # --- The Secrets ------------------------------------------------------------------------------------------
 
 

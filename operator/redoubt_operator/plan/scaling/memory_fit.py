@@ -81,7 +81,9 @@ def _spec_of_volumes(spec: ClusterSpec, origin: SpecOrigin, seen: Observation) -
     recorded = max(recorded_specs(seen), key=_room_bytes, default=None)
     if recorded is None or not origin.text:
         return ""
-    return spec_text(with_memory_of(recorded, spec, json.loads(origin.text)))
+    # The new bounds of the autoscaler could lower that memory again.
+    raw = with_field_of({}, json.loads(origin.text), ("autoscaling",))
+    return spec_text(with_memory_of(recorded, spec, raw))
 
 
 def _room_bytes(spec: ClusterSpec) -> float:

@@ -6,10 +6,11 @@ must keep its owner, because an older operator would treat an ownerless CA as fo
 
 from redoubt_operator.model.certificate import RetainedCa
 from redoubt_operator.model.certificate_actions import RestoreCa, RetainCa
-from redoubt_operator.model.observation import Certificates, ClusterMeta, Unknown
+from redoubt_operator.model.observation import Certificates, ClusterMeta, Observation, Unknown
 from redoubt_operator.plan.core.draft import UNHURRIED_S, WAITING_S, Draft
 from redoubt_operator.plan.manifests.objects import retains_secrets
 from redoubt_operator.resource.spec import ClusterSpec
+from redoubt_operator.resource.tls import TlsMode
 
 
 def restore_retained_ca(meta: ClusterMeta, certificates: Certificates, draft: Draft) -> bool:
@@ -22,6 +23,14 @@ def restore_retained_ca(meta: ClusterMeta, certificates: Certificates, draft: Dr
         return False
     draft.do(RestoreCa(copy.resource_version, "Restoring the CA of the previous cluster."), WAITING_S)
     return True
+
+
+def retain_ca(spec: ClusterSpec, seen: Observation, draft: Draft) -> None:
+    """Apply `storage.reclaim: Retain` to the operator's CA of a paused cluster."""
+    tls = spec.tls
+    is_own = tls.mode is not TlsMode.OFF and tls.certificate_secret_name is None and tls.issuer_ref is None
+    if is_own and retains_secrets(spec) and isinstance(seen.certificates, Certificates):
+        update_retained_ca(spec, seen.meta, seen.certificates, draft)
 
 
 def update_retained_ca(

@@ -42,7 +42,14 @@ class Retained(Sized):
 
 
 @pytest.mark.parametrize("shards", [1, 3])
-@pytest.mark.parametrize("smaller", [memory(192), {"podTemplate": memory(192)}])
+@pytest.mark.parametrize(
+    "smaller",
+    [
+        memory(192),
+        {"podTemplate": memory(192)},
+        {"autoscaling": {"memory": {"min": "128Mi", "max": "192Mi"}}},
+    ],
+)
 def test_a_limit_that_the_data_would_not_fit_is_withheld(shards, smaller):
     world = Retained(shards, 143)
     world.recreate(**smaller)
