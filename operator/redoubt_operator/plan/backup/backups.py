@@ -126,13 +126,7 @@ def next_step(
         wrong = JobStatus(Phase.FAILED, reason="InvalidSpec", message="; ".join(spec.messages))
         return _failed_step(resource, journal, wrong, spec, now_s)
     lost = node_loss(work, now_s)
-    if work is not None and work.pending_since_s is None and lost:
-        # No retry follows, because the old process could overwrite the objects of a second attempt.
-        report = {"reason": "NodeLost", "message": f"Pod {work.name} is lost, because {lost}."}
-        work = replace(work, exit_code=1, report=report)
-    elif work is not None and (failure := start_failure(work, RETURN_S, now_s)):
-        report = {"reason": BlockerReason.POD_CANNOT_START.value, "message": failure}
-        work = replace(work, exit_code=EXIT_TEMPFAIL, report=report)
+    work = work and _ended_if_stuck(work, lost, now_s)
     if journal.is_over:
         own = work if work is not None and work.owner_uid == meta["uid"] else None
         step = _clean_up(resource, spec, journal, source, own, expired, image, now_s)
@@ -171,6 +165,18 @@ def next_step(
         status["podDeleted"] = True
     event = _event(journal, after, status) or _waiting_event(resource, after, work, now_s)
     return Step(status, create, delete, event, bool(lost))
+
+
+def _ended_if_stuck(work: JobPod, lost: str, now_s: float) -> JobPod:
+    """Return a Pod that is on a lost node, or cannot start, as if that Pod had failed."""
+    if lost and work.pending_since_s is None:
+        # No retry follows, because the old process could overwrite the objects of a second attempt.
+        report = {"reason": "NodeLost", "message": f"Pod {work.name} is lost, because {lost}."}
+        return replace(work, exit_code=1, report=report)
+    if failure := start_failure(work, RETURN_S, now_s):
+        report = {"reason": BlockerReason.POD_CANNOT_START.value, "message": failure}
+        return replace(work, exit_code=EXIT_TEMPFAIL, report=report)
+    return work
 
 
 def _clean_up(
