@@ -55,7 +55,9 @@ RECOVERED_S: Final = 60.0  # A container that runs this long after a crash count
 STUCK_S: Final = 5.0  # A younger Pod may still be waiting for its node, volume or image.
 UNSCHEDULED_S: Final = 30.0  # A running scheduler has reported on a Pod by then.
 LINK_DOWN_S: Final = 60.0  # Links reconnect within a second. A full sync does not count as a lost link.
-KILL_S: Final = 1  # The shortest grace period that keeps a Pod until its process has ended.
+# Replaces the rest of a grace period whose SIGTERM was missed. It must stay below every such period, and
+# above 0, because a forced deletion would give the volume to a new Pod while the old process still runs.
+KILL_S: Final = 1
 UNREACHABLE_S: Final = 5.0  # A server that is unreachable for longer is reported.
 
 SIDECAR_HINT: Final = "Correct the container in spec.podTemplate, or in the webhook that injects it."
