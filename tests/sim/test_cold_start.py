@@ -192,6 +192,32 @@ def test_data_lost_is_raised_only_if_the_only_pod_of_a_shard_lacks_writes(
     assert stage.loss_is_told(0) == is_lost
 
 
+@pytest.mark.parametrize(
+    ("command", "is_write"), [("PING", False), ("PUBLISH a b", False), ("DEL lasting", True)]
+)
+@pytest.mark.parametrize("mode", ["rdb", "aof"])
+def test_a_master_its_replica_and_its_files_agree_on_the_last_write(
+    mode: str, command: str, is_write: bool
+) -> None:
+    stage = cluster(0, "Replicated-1-1", mode)
+
+    def last_writes() -> set[int]:
+        return {stage.cluster(one).state.replication.last_write_offset() for one in stage.addresses()}
+
+    master = stage.master_of(0)
+    stage.must(master, "SET", "lasting", 1, "EX", 3_600)
+    stage.must(master, "SET", "volatile", 1, "PX", 500)
+    stage.world.run(100)
+    before = last_writes()
+    stage.world.run(1_000)  # The volatile key expires.
+    stage.must(master, *command.split())
+    stage.world.run(100)
+    after = last_writes()
+    assert (len(after), after != before) == (1, is_write)
+    recreate_all_pods(stage, 30_000)
+    assert last_writes() == after
+
+
 @pytest.mark.parametrize("seed", seeds(1))
 def test_data_lost_is_raised_if_every_snapshot_of_a_shard_lacks_the_last_write(seed: int) -> None:
     stage = cluster(seed, "Replicated-1-1")

@@ -52,7 +52,8 @@ class ReplicationHook:
         self.is_feeding = False
         # `feed_incidental` is running.
         self.is_incidental = False
-        # The replicated deletions of keys that have expired or moved. Their loss is no lost write.
+        # The commands from a master or the AOF whose loss is no lost write: messages, and deletions of keys
+        # that have expired or moved.
         self.incidental_applied = 0
         # This server has accepted writes since its dataset last matched another server's.
         self.has_own_writes = True

@@ -130,7 +130,7 @@ class Applier:
         return applied + self._take(whole_bytes) if applied else self._take(whole_bytes)
 
     def _writes_applied(self) -> int:
-        """Count the commands, apart from deletions of keys that have expired or moved."""
+        """Count the commands, apart from those whose loss is no lost write."""
         return self.session.commands_processed - self.replica.replication.incidental_applied
 
     def can_run_without_room(self) -> bool:

@@ -188,6 +188,8 @@ def spublish(ctx: Session, argv: list[bytes]) -> Reply:
 def _propagate(ctx: Session, argv: list[bytes], is_sharded: bool) -> None:
     """Forward a message over the cluster bus, or to the replicas outside cluster mode."""
     state = ctx.state
+    if ctx.is_master_link:
+        state.replication.incidental_applied += 1
     if state.cluster is not None and state.config.is_cluster_mode:
         state.cluster.publish(argv[1], argv[2], is_sharded, state.now_ms)
     elif state.replication.is_feeding and not state.replication.is_replica:

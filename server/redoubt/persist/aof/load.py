@@ -479,6 +479,8 @@ class CommandFile:
         if missing != NONE_MISSING and not is_select:  # a file may select a database without writing to it
             expected = f"a database below {self._databases.count} (directive databases or cluster-databases)"
             raise CorruptFile(self.path, self.start + self.parser.consumed_bytes(), expected, str(missing))
+        replication = self.load.state.replication
+        incidental_before = replication.incidental_applied
         reply = self.load.state.dispatcher.execute(self.session, with_original_name(argv))
         if isinstance(reply, ErrorReply):
             at = self.start + self.parser.consumed_bytes()
@@ -491,7 +493,7 @@ class CommandFile:
                 self.load.skip(describe_failure(argv, reply.text), at)
         if is_select:
             self.load.select(self._databases.selected)
-        else:
+        elif replication.incidental_applied == incidental_before:
             self.load.note_write()
 
     def _run_special(self, argv: list[bytes]) -> bool:
