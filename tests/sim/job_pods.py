@@ -16,6 +16,7 @@ from tests.sim.machines import CONTROL_PLANE
 
 # The simulation has no passwords, and the operator does not ask for the progress.
 OMITTED_OPTIONS: Final = ("--password-file", "--progress-host", "--progress-port")
+LOST_NODE: Final = "lost-node"
 
 
 def arguments_of(pod: dict[str, Any]) -> list[str]:
@@ -42,6 +43,19 @@ def local_arguments(pod: dict[str, Any], report: Path) -> list[str]:
         if option in words:
             del words[words.index(option) : words.index(option) + 2]
     return words
+
+
+def lose_node(pod: dict[str, Any]) -> None:
+    """Leave a Pod as running, with the mark that the node controller sets after the kubelet's last report."""
+    pod["spec"]["nodeName"] = LOST_NODE
+    pod["status"] = {
+        "conditions": [{"type": "ContainersReady", "status": "True"}, {"type": "Ready", "status": "False"}],
+        "containerStatuses": [{"name": BACKUP_CONTAINER, "state": {"running": {}}}],
+    }
+
+
+def is_on_lost_node(pod: dict[str, Any]) -> bool:
+    return pod.get("spec", {}).get("nodeName") == LOST_NODE
 
 
 def note_exit(pod: dict[str, Any], exit_code: int, report: Path) -> None:

@@ -26,6 +26,7 @@ from tests.sim.life.model import SHAPES, Journal, Write
 from tests.sim.life.runs import (
     CHANGE_SEED_MIN,
     FAULTS_MAX,
+    REINSTALL_SEED_MIN,
     RESHARDING_FAULTS,
     RESHARDING_SEED_MIN,
     SITE_SEED_MIN,
@@ -45,6 +46,7 @@ pytestmark = SLOW_MODULE
 PAIR = Layout(topology="Replicated", shards=1)
 LONG_RUN = range(3_000)
 WIDE_SAMPLE = [WIDE_SEED_MIN + one for one in (15, 113, 148, 241, 316, 461, 492, 514)]
+REINSTALL_SAMPLE = [REINSTALL_SEED_MIN + one for one in (12, 19, 20)]
 
 
 @pytest.mark.parametrize("seed", [*range(1, 5), *(RESHARDING_SEED_MIN + one for one in (2, 8, 13))])
@@ -62,9 +64,15 @@ def test_a_life_with_an_administrator_several_sites_or_a_migration_passes_all_ch
     assert play(draw(seed), uses_porcupine=True).violation is None
 
 
-def test_the_sample_has_every_step_that_only_the_last_family_draws() -> None:
+@pytest.mark.parametrize("seed", REINSTALL_SAMPLE)
+def test_a_life_with_pauses_lost_job_pods_and_recreations_passes_all_checks(seed: int) -> None:
+    assert play(draw(seed)).violation is None
+
+
+def test_the_sample_has_every_step_that_only_the_last_families_draw() -> None:
     earlier = {one.name for seed in range(500) for one in draw(CHANGE_SEED_MIN + seed)}
-    assert KINDS.keys() - earlier - {one.name for seed in WIDE_SAMPLE for one in draw(seed)} == {"observe"}
+    sampled = {one.name for seed in (*WIDE_SAMPLE, *REINSTALL_SAMPLE) for one in draw(seed)}
+    assert KINDS.keys() - earlier - sampled == {"observe"}
 
 
 def test_a_migration_repeats_exactly_although_its_tool_has_threads() -> None:
@@ -110,7 +118,7 @@ def test_a_pair_with_a_repair_between_its_steps_is_not_drawn() -> None:
 def test_steps_survive_their_text_form() -> None:
     for seed in (
         *range(50),
-        *(first + one for first in (CHANGE_SEED_MIN, WIDE_SEED_MIN) for one in range(50)),
+        *(first + one for first in (CHANGE_SEED_MIN, WIDE_SEED_MIN, REINSTALL_SEED_MIN) for one in range(50)),
     ):
         steps = draw(seed)
         assert [parse_step(str(one)) for one in steps] == steps

@@ -19,7 +19,15 @@ from itertools import count, islice
 from pathlib import Path
 
 from testbed.simulator.hash_seed import pin_hash_seed
-from tests.sim.life.runs import WIDE_SEED_MIN, completing_seeds, draw, play, shrink, undrawn_pairs
+from tests.sim.life.runs import (
+    REINSTALL_SEED_MIN,
+    WIDE_SEED_MIN,
+    completing_seeds,
+    draw,
+    play,
+    shrink,
+    undrawn_pairs,
+)
 from tests.sim.life.steps import KINDS
 from tests.sim.life.transcripts import replay, transcript_of
 
@@ -50,8 +58,8 @@ def main() -> None:
     add("--rewrite", action="store_true", help="Replace the expected output in the files of --play.")
     add("--log", action="store_true", help="Print the steps, the operator's actions and the servers' logs.")
     options = parser.parse_args()
-    if options.layout and options.first < WIDE_SEED_MIN:
-        parser.error(f"--layout needs --first {WIDE_SEED_MIN} or higher")
+    if options.layout and not WIDE_SEED_MIN <= options.first < REINSTALL_SEED_MIN:
+        parser.error(f"--layout needs --first from {WIDE_SEED_MIN} to {REINSTALL_SEED_MIN - 1}")
     if options.log:
         logging.basicConfig(level=logging.INFO, handlers=[logging.NullHandler()])
     else:

@@ -14,7 +14,7 @@ from typing import Final
 
 from redoubt.backup.format.manifest import MANIFEST
 from testbed.simulator.world import World
-from tests.sim.job_pods import arguments_of, run_job_pod
+from tests.sim.job_pods import LOST_NODE, arguments_of, is_on_lost_node, lose_node, run_job_pod
 from tests.sim.life.model import Write
 from tests.sim.life.namespace import STORE, Namespace
 from tests.sim.life.restored import Contents, Restored
@@ -37,6 +37,7 @@ class Backups:
         self.completed: dict[str, dict[str, object]] = {}
         # The acknowledged writes that a restored backup lacked, with the name of that backup.
         self.missing: dict[Write, str] = {}
+        self.next_node_loss = ""  # The moment at which the next job Pod loses its node: start or end.
         self._contents: dict[str, Contents] = {}
         self._compared: list[Restored] = []
         self._advanced_ms = self.world.now_ms
@@ -68,9 +69,23 @@ class Backups:
 
     def evict_jobs(self) -> None:
         """Delete all job Pods, also those whose result the operator has not read."""
-        self.namespace.jobs.clear()
-        for restored in self.unfinished_restores().values():
-            restored.kubernetes.jobs.clear()
+        for jobs in (
+            self.namespace.jobs,
+            *(one.kubernetes.jobs for one in self.unfinished_restores().values()),
+        ):
+            for name in [name for name, pod in jobs.items() if not is_on_lost_node(pod)]:
+                del jobs[name]
+
+    def follow_hints(self) -> None:
+        """Taint the lost node of each restore that asks for that. Kubernetes then deletes the node's Pods."""
+        for kubernetes in (one.kubernetes for one in self.unfinished_restores().values()):
+            if any(
+                f"taint node {LOST_NODE} " in one["hint"] for one in kubernetes.status.get("blockers", ())
+            ):
+                kubernetes.jobs = {
+                    name: pod for name, pod in kubernetes.jobs.items() if not is_on_lost_node(pod)
+                }
+                kubernetes.changes += 1
 
     def advance(self) -> None:
         """Let the controller, the job Pods and the restored clusters take their next step, if that is due."""
@@ -96,7 +111,14 @@ class Backups:
             self._contents[name] = (
                 self._contents[source.backup] if isinstance(source, Restored) else self._model()
             )
-        run_job_pod(pod, source.world, self.claims)
+        self._run(pod, source.world)
+
+    def _run(self, pod: dict[str, object], world: World) -> None:
+        loss, self.next_node_loss = self.next_node_loss, ""
+        if loss != "start":
+            run_job_pod(pod, world, self.claims)
+        if loss:
+            lose_node(pod)
 
     def _model(self) -> Contents:
         scattered = self.scattered
@@ -112,7 +134,7 @@ class Backups:
         restored.world.run(max(ADVANCE_MS, self.world.now_ms - restored.world.now_ms))
         for pod in list(restored.kubernetes.jobs.values()):
             if "status" not in pod and self.world.now_ms >= restored.starts_ms:
-                run_job_pod(pod, restored.world, self.claims)
+                self._run(pod, restored.world)
                 restored.kubernetes.changes += 1
         if restored.phase == "Complete":
             self._compared.append(restored)
@@ -128,7 +150,11 @@ class Backups:
                 raise Violation("retention", f"backup {restored.backup} was deleted during its restore")
         intact = [name for name, status in self.completed.items() if not status.get("dataLost")]
         # A backup that the controller has not seen yet may be the successor.
-        is_known = all(name in self.completed for name in self._contents if self._is_stored(name))
+        phases = {name: one.get("status", {}).get("phase") for name, one in self.namespace.backups.items()}
+        unseen = [
+            name for name in self._contents if name not in self.completed and phases.get(name) != "Failed"
+        ]
+        is_known = not any(map(self._is_stored, unseen))
         if intact and is_known and not self._is_stored(intact[-1]):
             raise Violation("retention", f"the newest unmarked backup {intact[-1]} was deleted")
 

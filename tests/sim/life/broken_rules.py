@@ -19,7 +19,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from tests.sim.life.runs import CHANGE_SEED_MIN, WIDE_SEED_MIN
+from tests.sim.life.runs import CHANGE_SEED_MIN, REINSTALL_SEED_MIN, WIDE_SEED_MIN
 
 ROOT: Final = Path(__file__).parents[3]
 CAUGHT_MIN: Final = 29
@@ -450,7 +450,59 @@ WIDE_RULES: Final = (
         seed=4_000_015,
     ),
 )
-ALL_RULES: Final = (*RULES, *CHANGE_RULES, *WIDE_RULES)
+
+# The seeds with pauses, lost job Pods and recreations must catch all of these.
+REINSTALL_RULES: Final = (
+    BrokenRule(
+        "a-lost-job-pod-is-awaited",
+        PLAN + "core/jobs.py",
+        "if work.is_node_silent or is_overdue else",
+        "if False else",
+        seed=5_000_004,
+    ),
+    BrokenRule(
+        "a-lost-restore-is-unnamed",
+        PLAN + "backup/bootstrap.py",
+        "if work is not None and (lost := node_loss(work, now_s)):",
+        "if lost := None:",
+        seed=5_000_012,
+    ),
+    BrokenRule(
+        "a-new-cluster-takes-any-memory",
+        PLAN + "scaling/memory_fit.py",
+        " or _spec_of_volumes(spec, origin, seen)",
+        ' or ""',
+        seed=5_000_020,
+    ),
+    BrokenRule(
+        "a-new-cluster-forgets-its-growth",
+        PLAN + "manifests/volume_memory.py",
+        "if one.memory and not",
+        "if one.memory and 'percent' not in one.memory and not",
+        seed=5_000_018,
+    ),
+    BrokenRule(
+        "a-pause-ignores-retain",
+        PLAN + "planner.py",
+        "retain_volumes(effective, view, draft)",
+        "pass",
+        seed=5_000_019,
+    ),
+    BrokenRule(
+        "a-pause-drops-the-password",
+        PLAN + "planner.py",
+        "retain_record(effective, view, draft)",
+        "pass",
+        seed=5_000_019,
+    ),
+)
+FAMILIES: Final = {
+    0: RULES,
+    CHANGE_SEED_MIN: CHANGE_RULES,
+    WIDE_SEED_MIN: WIDE_RULES,
+    REINSTALL_SEED_MIN: REINSTALL_RULES,
+}
+ALL_RULES: Final = tuple(rule for rules in FAMILIES.values() for rule in rules)
 
 
 def main() -> None:
@@ -461,7 +513,7 @@ def main() -> None:
     rules = [one for one in ALL_RULES if one.name in options.names or not options.names]
     survivors = []
     for rule in rules:
-        first = WIDE_SEED_MIN if rule in WIDE_RULES else CHANGE_SEED_MIN if rule in CHANGE_RULES else 0
+        first = next(seed for seed, family in FAMILIES.items() if rule in family)
         verdict = first_failure(rule, [rule.seed, *range(first, first + options.seeds)])
         survivors += [] if verdict else [rule]
         print(f"{rule.name}: {verdict or 'SURVIVED'}", flush=True)

@@ -9,7 +9,9 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
+from redoubt_operator.model.names import ANNOTATION_PAUSED
 from tests.sim.kubernetes import GRACE_MS
+from tests.sim.life.cluster import Cluster
 from tests.sim.life.disturbances import Disturbance, Effect
 from tests.sim.life.layout import AMPLE_MEMORY, AMPLE_SIZE, TINY_MEMORY, TINY_SIZE, Layout
 from tests.sim.life.life import SAMPLE_MS, Life
@@ -52,6 +54,16 @@ def quota(life: Life, step: Step) -> None:
     life.disturbances.begin(step, Disturbance(Effect.PLANNED, is_change=True, pods_max=pods_max))
 
 
+def pause(life: Life, step: Step) -> None:
+    """Pause reconciliation, as `kubectl redoubt pause` does."""
+
+    def annotate() -> None:
+        life.cluster.annotate(ANNOTATION_PAUSED, str(bool(_pauses(life))).lower())
+
+    life.disturbances.begin(step, Disturbance(Effect.CONTROL, on_end=annotate))
+    annotate()
+
+
 def recreate(life: Life, step: Step) -> None:
     """Delete the resource, and create it again on its volumes, with the fields of this step.
 
@@ -61,8 +73,11 @@ def recreate(life: Life, step: Step) -> None:
     cluster = life.cluster
     has_report = cluster.holds("DataLost") or cluster.holds("CopiesKept")
     is_retained = cluster.layout.can_hibernate and cluster.layout.reclaim != "Delete"
-    if life.verdicts.faults() or has_report or not is_retained:
+    if life.verdicts.faults() not in ([], _pauses(life)) or has_report or not is_retained:
         return
+    if any(one.reclaim == "Delete" for one in cluster.layouts) and not _is_spec_applied(life):
+        return
+    _check_retained(cluster)
     pods = cluster.kubernetes.pods.values()
     machines, victims = {one.pod.node for one in pods}, {one.address for one in pods}
     closure = life.disturbances.begin(step, Disturbance(Effect.CLOSED, machines, victims))
@@ -71,7 +86,8 @@ def recreate(life: Life, step: Step) -> None:
         life.world.run_until(lambda: not cluster.kubernetes.pods, GRACE_MS + SAMPLE_MS, "the Pods are gone")
     life.audit.forget_observations()
     cluster.recreate()
-    life.disturbances.end(closure)
+    for one in (closure, *_pauses(life)):  # The annotation has ended with the resource.
+        life.disturbances.end(one)
     edit(life, step.without("cascade"))
 
 
@@ -120,6 +136,27 @@ def correct_mistakes(life: Life) -> None:
         corrected = replace(cluster.wanted, size=AMPLE_SIZE)
         if not _apply(life, step, replace(corrected, volumes="none")):
             _apply(life, step, corrected)
+
+
+def _pauses(life: Life) -> list[Disturbance]:
+    return [one for one in life.disturbances.active() if one.step.name == "pause"]
+
+
+def _is_spec_applied(life: Life) -> bool:
+    """The manual asks to wait for Current. A paused cluster shows only its observed generation."""
+    cluster = life.cluster
+    is_observed = cluster.kubernetes.status.get("observedGeneration") == cluster.meta.generation
+    return life.verdicts.is_done() or (is_observed and cluster.holds("Paused"))
+
+
+def _check_retained(cluster: Cluster) -> None:
+    """The garbage collector deletes each object that the resource owns."""
+    claims = [one for one, _ in cluster.kubernetes.volumes.values() if not one.is_retired]
+    owned = [f"claim {one.name}" for one in claims if one.owner_uid and not one.is_terminating]
+    if cluster.kubernetes.passwords is not None and cluster.kubernetes.passwords.owner_uid:
+        owned.append("the Secret with the password")
+    if owned:
+        raise Violation("retention", f"the deletion takes {owned[0]} with it, although the spec retains it")
 
 
 def _apply(life: Life, step: Step, layout: Layout) -> bool:

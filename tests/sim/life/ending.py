@@ -288,8 +288,10 @@ def _finish_jobs(life: Life, backups: Backups) -> None:
     """Wait for all jobs. A person corrects each failed restore once, and creates its cluster again."""
 
     def have_ended() -> bool:
+        backups.follow_hints()
         return all(one.phase == "Failed" for one in backups.unfinished_restores().values())
 
+    backups.next_node_loss = ""
     reaches(life, have_ended, RECOVERY_MS_MAX)
     for name, restored in backups.unfinished_restores().items():
         if restored.phase == "Failed":

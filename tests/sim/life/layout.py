@@ -69,6 +69,8 @@ class Layout:
     site: int = 0  # The position of this site.
     compression: str = "off"  # spec.sites.compression
     source: int = 0  # The shards of the servers from which the cluster migrates, or 0 for no migration.
+    reinstalls: str = "off"  # With `on`, a person also pauses the cluster, and changes `reclaim`.
+    policy: str = ""  # spec.memory.evictionPolicy. The scattered keys then have a TTL.
     seed: int = 0
 
     @property
@@ -119,6 +121,8 @@ class Layout:
             }
             spec["resources"] = {"limits": {"memory": MEMORY_BOUNDS["min"]}}
             spec["memory"] = {"percentOfLimit": PERCENT_OF_LIMIT}
+        if self.policy:
+            spec["memory"] = {**spec.get("memory", {}), "evictionPolicy": self.policy}
         if self.source:
             spec["bootstrap"] = {"replicaOf": {"addresses": [SOURCE_ADDRESSES[self.seed % 2]]}}
         if self.standby or self.sites:
@@ -272,6 +276,28 @@ def draw_migrating_layout(random: Random, seed: int) -> Layout:
         resharding="on",
         changes="on",
         source=choice((1, 1, 2)),
+        seed=seed,
+    )
+
+
+def draw_reinstalled_layout(random: Random, seed: int) -> Layout:
+    """Draw a small cluster on volumes, which a pipeline may delete and apply again."""
+    choice = random.choice
+    shards, autoscaling = choice((1, 1, 1, 2, 3)), choice(("off", "off", "off", "memory"))
+    return Layout(
+        topology=choice(("Cluster", "Replicated")) if shards == 1 and autoscaling == "off" else "Cluster",
+        shards=shards,
+        replicas=choice((0, 1, 1)),
+        volumes="network",
+        persistence=choice(("rdb", "aof")),
+        dataset="tiny",
+        resharding="on",
+        autoscaling=autoscaling,
+        backups=choice((0, 1, 2)),
+        changes="on",
+        reclaim="Retain",
+        reinstalls="on",
+        policy=choice(("", "volatile-lru", "volatile-lru")),
         seed=seed,
     )
 

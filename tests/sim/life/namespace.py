@@ -20,6 +20,7 @@ from redoubt_operator.model.timestamps import rfc3339
 from redoubt_operator.runtime import backup_controller
 from redoubt_operator.telemetry.metrics import Metrics
 from testbed.simulator.tools import Clock
+from tests.sim.job_pods import is_on_lost_node
 from tests.sim.kubernetes import Placed
 from tests.sim.life.logs import log
 from tests.sim.managed import Managed
@@ -88,7 +89,11 @@ class Namespace:
     async def delete(
         self, resource: Resource, namespace: str, name: str, uid: str, grace_period_s: int | None = None
     ) -> None:
-        self._objects[resource.kind].pop(name, None)
+        known = self._objects[resource.kind]
+        if name in known and is_on_lost_node(known[name]) and grace_period_s != 0:
+            known[name]["metadata"].setdefault("deletionTimestamp", rfc3339(self._clock.time()))
+        else:
+            known.pop(name, None)
 
     async def apply_status(
         self, namespace: str, name: str, uid: str, status: Json, resource: Resource

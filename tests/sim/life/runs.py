@@ -30,6 +30,7 @@ from tests.sim.life.layout import (
     draw_copies_layout,
     draw_layout,
     draw_migrating_layout,
+    draw_reinstalled_layout,
     draw_resharding_layout,
     draw_site_layout,
     draw_synchronous_layout,
@@ -39,6 +40,7 @@ from tests.sim.life.life import Life
 from tests.sim.life.logs import log, printed_log
 from tests.sim.life.script import DURATIONS, Step, Violation, parse_step
 from tests.sim.life.steps import KINDS, SHARED, perform
+from tests.sim.life.stories import LOWERED_STORIES, REINSTALL_STORIES, STORIES
 from tests.sim.life.volumes import SizedWorld
 
 STEPS_MAX: Final = 12
@@ -83,49 +85,8 @@ CHANGES: Final = (
 # The seeds from here on have an administrator, an audit of the copies at up to three sites, or a migration.
 WIDE_SEED_MIN: Final = 4_000_000
 WIDE_LAYOUTS: Final = (*[draw_synchronous_layout] * 3, *[draw_copies_layout] * 4, draw_migrating_layout)
-# Each story opens a window that chance rarely hits. Chance draws the other arguments, and fills the run with
-# other steps. `then` is about the wait after a step. A story applies if the layout allows all its steps.
-STORIES: Final = (
-    "promote",
-    "isolate on=replica then=1s, promote on=same",
-    "isolate on=master then=100ms, promote on=replica then=2s",
-    "cut-link on=master then=1s, kill on=master, promote on=replica",
-    "misconfigure, kill",
-    "misconfigure scope=shard live=yes, isolate on=replica then=1s, promote on=same",
-    "black-out",
-    "save, black-out",
-    "evict",
-    "isolate on=master then=100ms, evict, promote on=replica",
-    "scale then=0, await-switch then=0, cut-link on=master, kill on=same",
-    "scale then=0, await-switch then=0, freeze on=master",
-    "isolate on=replica then=2s, flood, shut-down-node on=master",
-    "lag scope=shard then=9s, shut-down-node on=master",
-    "restart, shut-down-node",
-    "delete-claims, hibernate",
-    "cut-over",
-    "stop-migration",
-    "cut-source",
-    "kill-source",
-    "kill-cutover",
-    "promote-source, cut-over",
-    "switch-source, cut-over",
-    "cut-over then=500ms, switch-source",
-    "cut-over then=500ms, kill",
-    "stop-operator, cut-over then=2s, stop-migration",
-    "scale, cut-over",
-    "name-primary in=standby",
-    "name-primary in=standby then=0, await-switch then=0, kill on=master",
-    "name-primary in=standby then=0, await-switch then=0, cut-site scope=member then=2s",
-    "name-primary in=standby, cut-site",
-    "name-primary in=standby then=0, hibernate in=standby",
-    "scale, name-primary in=standby",
-    "delay-sites, isolate on=master in=primary then=8s",
-    "cut-site, flood in=primary, scale",
-    "cut-site in=primary then=4s, scale then=6s, kill on=master in=primary",
-    "cut-site in=primary, force-promotion in=standby",
-    "cut-site in=primary, force-promotion in=standby, kill",
-    "cut-site in=primary scope=member, scale, cut-site in=primary, force-promotion in=standby",
-)
+# The seeds from here on are paused, lose the nodes of job Pods, and are recreated with another spec.
+REINSTALL_SEED_MIN: Final = 5_000_000
 PLAIN_SHARE: Final = 0.7  # Such a story gets no optional arguments.
 STORY_SHARE: Final = 0.6
 SCALE_ALL_SHARE: Final = 0.6  # Otherwise one site scales alone.
@@ -138,22 +99,8 @@ END_OF_MODE: Final = ("repair", "wait for=12s", "set-durability durability=async
 AWAIT_SHARE: Final = 0.5
 # A spec without a memory limit often relies on a LimitRange.
 LIMIT_RANGE_SHARE: Final = 0.4
-# Some of those specs lose most of their memory, and then meet each cause for which Pods are created.
+# Some of those specs lose most of their memory.
 LOWERED_SHARE: Final = 0.25
-LOWERED_STORIES: Final = (
-    "restart",
-    "restart then=6s, kill on=replica",
-    "restart then=6s, cut-link on=replica for=6s then=0, kill on=same",
-    "kill state=back-off for=10s",
-    "kill on=replica state=back-off for=10s",
-    "delete-pod",
-    "delete-pod on=replica then=8s, switch-over on=replica by=annotation",
-    "restart then=3s, delete-pod on=replica then=4s, kill on=master",
-    "drain on=replica then=8s, drain on=master",
-    "quota, restart",
-    "set-replicas replicas=2 then=8s, revert",
-    "revert",
-)
 HIBERNATION_SHARE: Final = 0.5  # Of the runs with these stories.
 LOWERED_WAITS_MS: Final = (300, 2_500, 8_000, 14_000, 14_000)
 # These seeds give every kind the same chance, so that the rare kinds also meet each other.
@@ -179,6 +126,7 @@ EARLIER_BACKUP_SHARE: Final = 0.7
 OPTIONAL: Final = (
     *("dataset", "tiebreaker", "durability", "zones", "scope", "only", "at", "for"),
     *("autoscaling", "backup", "as", "claim", "backups", "cascade", "surge", "compression", "live", "others"),
+    "policy",
 )
 SEARCHED_SEEDS_MAX: Final = 50_000
 DRAWN: Final = [name for name, kind in KINDS.items() if kind.weight]
@@ -197,8 +145,10 @@ class Outcome:
 def draw(seed: int) -> list[Step]:
     """Return the steps of a seed. The first one is `cluster`."""
     random = Random(f"life {seed}")
+    if seed >= REINSTALL_SEED_MIN:
+        return _draw_stories(random, draw_reinstalled_layout(random, seed), REINSTALL_STORIES)
     if seed >= WIDE_SEED_MIN:
-        return _draw_stories(random, random.choice(WIDE_LAYOUTS)(random, seed))
+        return _draw_stories(random, random.choice(WIDE_LAYOUTS)(random, seed), STORIES)
     if seed >= CHANGE_SEED_MIN:
         layout = draw_changing_layout(random, seed)
         if layout.memory == "none" and (own := Random(f"small pods {seed}")).random() < LOWERED_SHARE:
@@ -304,9 +254,9 @@ def _draw_lowered_limit(random: Random, layout: Layout) -> list[Step]:
     return steps
 
 
-def _draw_stories(random: Random, layout: Layout) -> list[Step]:
-    """Draw a few `STORIES` between a few other kinds of steps."""
-    stories = [[parse_step(line) for line in story.split(", ")] for story in STORIES]
+def _draw_stories(random: Random, layout: Layout, texts: Sequence[str]) -> list[Step]:
+    """Draw a few stories between a few other kinds of steps."""
+    stories = [[parse_step(line) for line in story.split(", ")] for story in texts]
     stories = [story for story in stories if all(KINDS[one.name].applies(layout) for one in story)]
     others, count = sorted(_drawable(layout)), STEPS_MAX
     if random.random() < UNIFORM_SHARE:
@@ -515,4 +465,6 @@ def _drawable(layout: Layout) -> frozenset[str]:
         names = [*RESHARDING_OPERATIONS, *([*DRAWN, *CHANGES] if layout.may_change else RESHARDING_FAULTS)]
     if "on" in (layout.administrator, layout.copies) or layout.source:
         names += [line.split()[0] for story in (*STORIES, "unmanage") for line in story.split(", ")]
+    if layout.reinstalls == "on":
+        names += [line.split()[0] for story in REINSTALL_STORIES for line in story.split(", ")]
     return frozenset(name for name in names if name != "repair" and KINDS[name].applies(layout))

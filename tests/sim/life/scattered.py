@@ -21,6 +21,7 @@ from tests.sim.life.script import Violation
 PREFIX: Final = b"scattered:"
 KEYS: Final = [PREFIX + b"%d" % number for number in range(24)]
 REPLY_MS_MAX: Final = 1_000
+TTL_S: Final = 86_400  # No run lasts that long.
 # An AOF is fsynced every second.
 DURABLE_MS: Final = 1_500
 
@@ -55,7 +56,7 @@ class Scattered:
             self.values.setdefault(key, {None}).add(value)
         for master in filter(None, map(self.cluster.master_of, range(len(self.cluster.members)))):
             own = [key for key in keys if self._master_of(key) == master]
-            is_certain &= not own or self._succeeds(master, [_write(key, value) for key in own])
+            is_certain &= not own or self._succeeds(master, [self._write(key, value) for key in own])
         is_certain &= all(map(self._master_of, keys))
         self.world.run(DURABLE_MS)
         for address in (
@@ -69,7 +70,7 @@ class Scattered:
     def _change_remotely(self, keys: list[bytes], value: bytes | None) -> None:
         """Write at the other site, which has no faults. A failback must bring each acknowledged write."""
         for key in keys:
-            is_done = self._succeeds(self.remote_writer_of(key_slot(key)), [_write(key, value)])
+            is_done = self._succeeds(self.remote_writer_of(key_slot(key)), [self._write(key, value)])
             self.values[key] = {value} if is_done else {value, *self.values[key]}
 
     def check(self) -> None:
@@ -115,9 +116,10 @@ class Scattered:
             connection.close()
         return outcomes[0] is not None and not any(isinstance(one, ErrorReply) for one in outcomes[0])
 
-
-def _write(key: bytes, value: bytes | None) -> Command:
-    return [b"DEL", key] if value is None else [b"SET", key, value]
+    def _write(self, key: bytes, value: bytes | None) -> Command:
+        """A TTL lets a volatile policy evict the key, which must never happen while the data fits."""
+        ttl = [b"EX", b"%d" % TTL_S] if self.cluster.layout.policy else []
+        return [b"DEL", key] if value is None else [b"SET", key, value, *ttl]
 
 
 def _stops_members(disturbance: Disturbance) -> bool:

@@ -171,6 +171,11 @@ def evict_jobs(life: Life, step: Step) -> None:
     life.backups.evict_jobs()
 
 
+def lose_job_node(life: Life, step: Step) -> None:
+    """Let the next job Pod lose its node `at` its `start`, or at its `end` before the kubelet reports."""
+    life.backups.next_node_loss = step.word("at", "start")
+
+
 # Migrations.
 
 
@@ -344,6 +349,10 @@ def _has_source(layout: Layout) -> bool:
     return layout.source > 0
 
 
+def _is_reinstalled(layout: Layout) -> bool:
+    return layout.reinstalls == "on"
+
+
 # The table.
 
 Choices = Mapping[str, Sequence[str | int | None]]
@@ -494,7 +503,7 @@ KINDS: Final[dict[str, Kind]] = {
     "quota": _change(changes.quota, {"room": (0, 0, 1), "for": (None, None, 20_000)}),
     "calm-down": _change(changes.calm_down, {"for": (15_000, 25_000)}, _is_autoscaled),
     "switch-sites": _change(changes.switch_sites, {"for": (1_000, 6_000, 12_000)}, _has_standby),
-    # Only the last family of seeds draws the kinds from here to `await`.
+    # Only the seeds from 4,000,000 draw the kinds from here to `pause`.
     "promote": _change(
         orders.promote, {**ANY, "by": (None, None, "vote", "forced-vote")}, _has_administrator
     ),
@@ -527,6 +536,12 @@ KINDS: Final[dict[str, Kind]] = {
     "cut-source": _change(cut_source, {"for": (500, 4_000, 9_000)}, _has_source),
     "switch-source": _change(lambda life, _: life.migration.switch_source(), {}, _has_source),
     "kill-source": _change(lambda life, _: life.migration.kill_source(), {}, _has_source),
+    # Only the seeds with `reinstalls=on` draw the kinds from here to `await`.
+    "pause": _change(changes.pause, {"for": (None, 4_000, 9_000, 20_000)}, _is_reinstalled),
+    "set-reclaim": _change(changes.edit, {"reclaim": ("Retain", "Retain", "Delete")}, _is_reinstalled),
+    "lose-job-node": _change(
+        lose_job_node, {"at": (None, "end")}, lambda layout: _is_reinstalled(layout) and _has_schedule(layout)
+    ),
     "await": Kind(changes.await_verdict, weight=0, is_fault=False),
     "workload": Kind(workload, weight=0, is_fault=False),
     "wait": Kind(wait, weight=0, is_fault=False),

@@ -1,0 +1,89 @@
+"""Short sequences of steps, each of which opens a window that chance rarely hits.
+
+`runs.py` draws the other arguments, and fills the run with other steps. `then` is about the wait after a
+step. A story applies if the layout allows all its steps.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from tests.sim.life.layout import TINY_MEMORY
+
+# For the layouts with an administrator, an audit of the copies, sites or a migration.
+STORIES: Final = (
+    "promote",
+    "isolate on=replica then=1s, promote on=same",
+    "isolate on=master then=100ms, promote on=replica then=2s",
+    "cut-link on=master then=1s, kill on=master, promote on=replica",
+    "misconfigure, kill",
+    "misconfigure scope=shard live=yes, isolate on=replica then=1s, promote on=same",
+    "black-out",
+    "save, black-out",
+    "evict",
+    "isolate on=master then=100ms, evict, promote on=replica",
+    "scale then=0, await-switch then=0, cut-link on=master, kill on=same",
+    "scale then=0, await-switch then=0, freeze on=master",
+    "isolate on=replica then=2s, flood, shut-down-node on=master",
+    "lag scope=shard then=9s, shut-down-node on=master",
+    "restart, shut-down-node",
+    "delete-claims, hibernate",
+    "cut-over",
+    "stop-migration",
+    "cut-source",
+    "kill-source",
+    "kill-cutover",
+    "promote-source, cut-over",
+    "switch-source, cut-over",
+    "cut-over then=500ms, switch-source",
+    "cut-over then=500ms, kill",
+    "stop-operator, cut-over then=2s, stop-migration",
+    "scale, cut-over",
+    "name-primary in=standby",
+    "name-primary in=standby then=0, await-switch then=0, kill on=master",
+    "name-primary in=standby then=0, await-switch then=0, cut-site scope=member then=2s",
+    "name-primary in=standby, cut-site",
+    "name-primary in=standby then=0, hibernate in=standby",
+    "scale, name-primary in=standby",
+    "delay-sites, isolate on=master in=primary then=8s",
+    "cut-site, flood in=primary, scale",
+    "cut-site in=primary then=4s, scale then=6s, kill on=master in=primary",
+    "cut-site in=primary, force-promotion in=standby",
+    "cut-site in=primary, force-promotion in=standby, kill",
+    "cut-site in=primary scope=member, scale, cut-site in=primary, force-promotion in=standby",
+)
+# Each cause for which Pods are created, under a LimitRange that is too low.
+LOWERED_STORIES: Final = (
+    "restart",
+    "restart then=6s, kill on=replica",
+    "restart then=6s, cut-link on=replica for=6s then=0, kill on=same",
+    "kill state=back-off for=10s",
+    "kill on=replica state=back-off for=10s",
+    "delete-pod",
+    "delete-pod on=replica then=8s, switch-over on=replica by=annotation",
+    "restart then=3s, delete-pod on=replica then=4s, kill on=master",
+    "drain on=replica then=8s, drain on=master",
+    "quota, restart",
+    "set-replicas replicas=2 then=8s, revert",
+    "revert",
+)
+# For the layouts with `reinstalls=on`. A person deletes only a cluster that has recovered from all faults.
+CALM: Final = "repair then=8s"
+OWNED: Final = f"{CALM}, set-reclaim reclaim=Delete then=2s"
+REINSTALL_STORIES: Final = (
+    f"{CALM}, recreate memory={TINY_MEMORY} then=3s",
+    f"{CALM}, recreate memory={TINY_MEMORY}, revert",
+    f"{CALM}, set-memory memory={TINY_MEMORY} then=3s, recreate then=3s",
+    "repair then=0, fill percent=88 then=20s, fill percent=88 then=20s, recreate then=3s",
+    f"{OWNED}, set-reclaim reclaim=Retain, recreate",
+    f"{OWNED}, pause then=1s, set-reclaim reclaim=Retain then=1s, recreate",
+    "pause, kill",
+    "pause, isolate on=master",
+    "isolate on=master, pause",
+    "scale, pause",
+    "restart, pause",
+    "hibernate then=1s, pause",
+    "lose-job-node then=0, back-up then=3s",
+    "back-up then=3s, back-up then=1s, lose-job-node then=3s",
+    "back-up then=3s, lose-job-node then=0, restore then=6s",
+)
