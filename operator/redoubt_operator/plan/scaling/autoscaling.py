@@ -8,7 +8,7 @@ handle the change like a user's edit. If a user, `kubectl scale` or an HPA chang
 limit, autoscaling restarts from the new size. A new shard count alone keeps the autoscaled memory limit.
 
 A blocked resharding never settles, and more capacity may be its remedy. The cluster then still grows, from
-the number of shards that it really has.
+the number of shards that it really has. Only the autoscaler can withdraw a scale-in that it has requested.
 """
 
 from collections.abc import Mapping
@@ -27,7 +27,14 @@ from redoubt_operator.plan.core.draft import SOON_S, Draft
 from redoubt_operator.plan.core.view import ClusterView
 from redoubt_operator.plan.manifests.volume_memory import recorded_specs
 from redoubt_operator.plan.scaling.hit_ratio_target import HitRatioTarget
-from redoubt_operator.plan.scaling.last_step import Step, Trigger, confirm_step, record_step, undoing_step
+from redoubt_operator.plan.scaling.last_step import (
+    Step,
+    Trigger,
+    confirm_step,
+    record_step,
+    undoing_step,
+    withdrawing_step,
+)
 from redoubt_operator.plan.scaling.load import Situation, load_of
 from redoubt_operator.plan.scaling.scale_down import end_window, scale_down
 from redoubt_operator.plan.scaling.scale_up import scale_up
@@ -122,6 +129,11 @@ def autoscale(asked: ClusterSpec, view: ClusterView, draft: Draft, now_s: float)
     load = load_of(view, changed_s, asked.monitor.interval_seconds)
     if load is None:
         return
+    if any(one.reason is BlockerReason.NO_HEADROOM for one in draft.blockers):
+        requested = Situation(asked, scaling, size, load, None, row, now_s)
+        if withdrawal := withdrawing_step(requested, len(view.shards)):
+            _apply(requested, withdrawal, draft)
+            return
     is_blocked = _is_resharding_blocked(draft)
     actual = replace(size, shards=len(view.shards)) if is_blocked else size
     target = _target(asked, scaling, actual, view)

@@ -140,6 +140,14 @@ def undoing_step(now: Situation) -> Step | None:
     return Step(previous, Trigger.HIT_RATIO, reason)
 
 
+def withdrawing_step(now: Situation, shards: int) -> Step | None:
+    """Return the step back to the existing `shards`, if the last step is a scale-in that lacks headroom."""
+    existing = within_bounds(now.scaling, Size(shards, now.size.memory_bytes))
+    if _last(now).get("trigger") != Trigger.SURPLUS or existing.shards <= now.size.shards:
+        return None
+    return Step(existing, Trigger.MEMORY, "The data does not fit into fewer shards.")
+
+
 def _has_gained(last: Mapping[str, Any], value: float) -> bool:
     return bool(last["before"] - value >= HELPFUL_SHARE * (last["before"] - last["expected"]))
 

@@ -101,6 +101,23 @@ def test_a_blocked_scale_in_grows_from_the_shards_that_exist() -> None:
     assert size(world) == (3, "256Mi") and len(changes(world)) == 1 and blockers(world) == {}
 
 
+@pytest.mark.parametrize(("shards_max", "shards", "is_blocked"), [(6, 2, False), (1, 1, True)])
+def test_the_autoscaler_withdraws_its_own_scale_in_if_the_data_has_grown_and_the_bounds_allow(
+    shards_max: int, shards: int, is_blocked: bool
+) -> None:
+    limits = {"resources": {"limits": {"memory": "256Mi"}}}
+    world = running({"shards": 2, **limits, "autoscaling": {"shards": {"min": 1, "max": 6}, "calmFor": "1m"}})
+    while not changes(world):
+        load(world, 20)
+        world.now_s += 20
+        world.reconcile()
+    world.key_bytes = 170 * MIB // 200
+    world.edit(autoscaling={"shards": {"min": 1, "max": shards_max}, "calmFor": "1m"})
+    live(world, 600, 170)
+    assert (size(world)[0], "NoHeadroom" in blockers(world)) == (shards, is_blocked)
+    assert ("scaleDownAfter" in world.status["autoscaling"]) is not is_blocked
+
+
 def test_an_hour_of_a_filling_writer_never_fills_a_member_and_does_not_flap() -> None:
     world = running({"shards": 2, "autoscaling": BOTH})
     highest = live(world, 3600, lambda second: min(1500.0, 100 + second / 2))
