@@ -43,7 +43,7 @@ def end(life: Life, uses_porcupine: bool = False) -> None:
     """Raise a `Violation` if a check fails. Print the losses into `life.output`."""
     perform(life, Step("repair"))
     if life.migration is not None:
-        life.migration.finish(RECOVERY_MS_MAX)
+        life.migration.finish(RECOVERY_MS_MAX, _patient_person(life))
     correct_mistakes(life)
     if life.standby is not None:
         _match_shards(life, life.standby)
@@ -102,11 +102,10 @@ def reaches(life: Life, condition: Callable[[], bool], limit_ms: int) -> bool:
 
 
 def recover(life: Life) -> None:
-    cluster, began_ms = life.cluster, life.world.now_ms
+    cluster, ask_person = life.cluster, _patient_person(life)
 
     def has_recovered() -> bool:
-        if life.world.now_ms > began_ms + PATIENCE_MS:
-            follow_hints(life)
+        ask_person()
         is_calm = not life.disturbances.active() and life.disturbances.is_operator_working()
         return is_calm and cluster.has_recovered() and not life.capacity.unanswered_pressure()
 
@@ -114,6 +113,12 @@ def recover(life: Life) -> None:
         if pressure := life.capacity.unanswered_pressure():
             raise Violation("autoscaling", f"{pressure}, but the cluster does not grow: {cluster.describe()}")
         raise Violation("recovery", f"{cluster.describe()} {cluster.not_in_force()}")
+
+
+def _patient_person(life: Life) -> Callable[[], None]:
+    """Return a function that follows the hints, once the cluster has had time to recover by itself."""
+    due_ms = life.world.now_ms + PATIENCE_MS
+    return lambda: follow_hints(life) if life.world.now_ms > due_ms else None
 
 
 def _finish_changes(life: Life) -> None:

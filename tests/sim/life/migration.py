@@ -134,8 +134,8 @@ class Migration:
             self.world.kill(master := self.source.master_of(0))
             self.world.after(RESTART_MS, partial(self.world.start, master))
 
-    def finish(self, limit_ms: int) -> None:
-        """Repeat the cutover until it succeeds."""
+    def finish(self, limit_ms: int, follow_hints: Callable[[], None]) -> None:
+        """Repeat the cutover until it succeeds. A blocked shard of the target needs a person first."""
         end_ms = self.world.now_ms + limit_ms
         while not self.is_done and not self.cluster.holds("DataLost") and (closed := self._closed_servers()):
             if self.world.now_ms > end_ms:
@@ -145,6 +145,7 @@ class Migration:
             if self.world.now_ms > end_ms:
                 restore = self.cluster.kubernetes.status.get("restore")
                 raise Violation("migration", f"no cutover succeeds: {restore} {self.cluster.describe()}")
+            follow_hints()
             self.cut_over()
             self.world.run(RETRY_MS)
 
