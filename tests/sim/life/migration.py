@@ -65,7 +65,7 @@ class Migration:
         self.source = Shards(layout.seed, layout.source, 1, self.world, **config)
         self.source.invariants.prefix = "10.0."
         self._done_ms = 0
-        self._failovers = 0
+        self._id_changes = 0  # A failover or a restart of the source changes its replication ID.
         self._is_quiet = False
         self._pending_writes = 0
         self._replace: list[str] = []  # Further arguments of the next migration Pod.
@@ -118,20 +118,20 @@ class Migration:
         self.world.run(QUIET_MS)
         if not self._pending_writes and self.source.is_healthy():
             cut_link()
-            self._failovers += 1
+            self._id_changes += 1
             self.source.must(self.source.replicas_of(0)[0], "CLUSTER", "FAILOVER", "TAKEOVER")
             self.world.run(QUIET_MS)
         self._is_quiet = False
 
     def switch_source(self) -> None:
         if connection := self.clients.connect(self.source.master_of(0)):
-            self._failovers += 1
+            self._id_changes += 1
             connection.send([[b"REDOUBT", b"HANDOVER"]], lambda _: connection.close())
 
     def kill_source(self) -> None:
         """Crash a master of the source. The manual warns that this reopens a source that is being closed."""
         if self._cutover is None and not self.is_done and self.source.is_healthy():
-            self._failovers += 1
+            self._id_changes += 1
             self.world.kill(master := self.source.master_of(0))
             self.world.after(RESTART_MS, partial(self.world.start, master))
 
@@ -178,15 +178,15 @@ class Migration:
             log.info("redoubt-follow cutover: %s", cutover.output.getvalue().strip())
             if cutover.exit_code == 0:
                 self._check_cutover("the cutover has succeeded")
-            elif self._failovers > 1 and COPY_ANYWAY in cutover.output.getvalue():
+            elif self._id_changes > 1 and COPY_ANYWAY in cutover.output.getvalue():
                 self._start_over()
         if self.cluster.holds("Ready"):
             self._check_cutover("the cluster is Ready")
         self._follow_hint()
 
     def _start_over(self) -> None:
-        """Two failovers erase the replication ID, so the tool takes deleted keys for a loss of the source."""
-        self._failovers, self._replace = 0, ["--replace"]
+        """Two changes erase a replication ID, so the tool takes deleted keys for a loss of the source."""
+        self._id_changes, self._replace = 0, ["--replace"]
         self.delete_pod(is_graceful=False)
 
     def _follow_hint(self) -> None:
