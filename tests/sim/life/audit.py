@@ -302,14 +302,16 @@ class Audit:
         is_volatile = all(one.persistence == "none" for one in self.cluster.all_layouts)
         if write is journal.acknowledged[0] and is_volatile:
             return "the shard has restarted empty"
-        if self._is_behind_marker(journal, write):
+        # A failover has left such a write behind, and not a later restart.
+        is_diverged = any(write.token in data for _, _, data in self._diverged_files())
+        if not is_diverged and self._is_behind_marker(journal, write):
             return "its shard has restarted from older files"
         if write in self._dropped:
             return "its master has dropped it without a restart"
         if write in self._witnessed:
             return f"the operator could see it for {NOTICE_MS} ms"
         is_in_transit = self._ran_ms.get(write.process, 0) - write.acknowledged_ms < TRANSIT_MS
-        if not is_in_transit and any(write.token in data for _, _, data in self._diverged_files()):
+        if is_diverged and not is_in_transit:
             return "a diverged file has it, and it was not in transit"
         return ""
 
