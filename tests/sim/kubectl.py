@@ -10,14 +10,27 @@ from typing import Any, Final
 from tests.sim.kubernetes import Kubernetes
 
 COMMAND: Final = re.compile(r"`kubectl ([^`]+)`")
+TAINT_WARNING: Final = "Warning: the taint"
 
 
 def commands_in(blockers: Iterable[Mapping[str, Any]]) -> Iterator[tuple[str, bool]]:
     """Yield each suggested command, and whether its hint warns that the command can lose data."""
     for blocker in blockers:
         for command in COMMAND.findall(blocker["hint"]):
-            warning = "Warning: the taint" if command.startswith("taint") else "Warning"
+            warning = TAINT_WARNING if command.startswith("taint") else "Warning"
             yield command, warning in blocker["hint"]
+
+
+def implies_warned_taint(kubernetes: Kubernetes, command: str) -> bool:
+    """Return whether `run_kubectl` would add a taint to a deletion, and another hint warns of that taint."""
+    words = command.split()
+    if words[:2] != ["delete", "pod"] or words[2] not in kubernetes.pods:
+        return False
+    taint = f"taint node {kubernetes.pods[words[2]].pod.node} "
+    hints = (one["hint"] for one in kubernetes.status.get("blockers", ()))
+    return _is_on_failed_node(kubernetes, words[2]) and any(
+        taint in one and TAINT_WARNING in one for one in hints
+    )
 
 
 def run_kubectl(kubernetes: Kubernetes, command: str) -> bool:
@@ -30,8 +43,8 @@ def run_kubectl(kubernetes: Kubernetes, command: str) -> bool:
                 kubernetes.taint(one.name)
             return bool(down)
         case ["delete", "pod", name, *_] if name in kubernetes.pods:
-            if (node := kubernetes.nodes.get(kubernetes.pods[name].pod.node)) and not node.is_ready:
-                kubernetes.taint(node.name)  # No kubelet would confirm the deletion.
+            if _is_on_failed_node(kubernetes, name):
+                kubernetes.taint(kubernetes.pods[name].pod.node)  # No kubelet would confirm the deletion.
             kubernetes.delete(name, 0)
         case ["delete", "pvc", name] if name in kubernetes.volumes:
             kubernetes.delete_claim(name)
@@ -53,3 +66,8 @@ def disk_of(kubernetes: Kubernetes, row: Mapping[str, str]) -> dict[str, bytes]:
     if row.get("claim") in kubernetes.volumes:
         return kubernetes.volumes[row["claim"]][1]
     return kubernetes.pods[row["pod"]].disk if row.get("pod") in kubernetes.pods else {}
+
+
+def _is_on_failed_node(kubernetes: Kubernetes, pod: str) -> bool:
+    node = kubernetes.nodes.get(kubernetes.pods[pod].pod.node)
+    return node is not None and not node.is_ready

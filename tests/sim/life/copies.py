@@ -16,7 +16,7 @@ from contextlib import contextmanager
 from functools import lru_cache
 from typing import Final
 
-from tests.sim.kubectl import commands_in, disk_of, run_kubectl
+from tests.sim.kubectl import commands_in, disk_of, implies_warned_taint, run_kubectl
 from tests.sim.life.audit import DIVERGED, Audit, tokens_in
 from tests.sim.life.logs import log
 from tests.sim.life.model import Write
@@ -133,7 +133,8 @@ class Copies:
         if self._read.get(audit) == reading:
             return  # A Pod's name can be reused, so nobody follows an outdated hint.
         self._read[audit] = reading
-        for command, has_warning in commands_in(cluster.blockers()):
+        for command, has_own_warning in commands_in(cluster.blockers()):
+            has_warning = has_own_warning or implies_warned_taint(cluster.kubernetes, command)
             if has_warning and calm_ms < PATIENCE_MS and not cluster.holds("Stalled"):
                 continue
             # Each new Pod may replay a slow write, so a person waits longer before each further deletion.
