@@ -26,6 +26,7 @@ from tests.sim.life.model import SHAPES, Journal, Write
 from tests.sim.life.runs import (
     CHANGE_SEED_MIN,
     FAULTS_MAX,
+    GROWTH_SEED_MIN,
     REINSTALL_SEED_MIN,
     RESHARDING_FAULTS,
     RESHARDING_SEED_MIN,
@@ -47,6 +48,7 @@ PAIR = Layout(topology="Replicated", shards=1)
 LONG_RUN = range(3_000)
 WIDE_SAMPLE = [WIDE_SEED_MIN + one for one in (15, 113, 148, 241, 316, 461, 492, 514)]
 REINSTALL_SAMPLE = [REINSTALL_SEED_MIN + one for one in (12, 19, 20)]
+GROWTH_SAMPLE = GROWTH_SEED_MIN + 3
 
 
 @pytest.mark.parametrize("seed", [*range(1, 5), *(RESHARDING_SEED_MIN + one for one in (2, 8, 13))])
@@ -69,9 +71,13 @@ def test_a_life_with_pauses_lost_job_pods_and_recreations_passes_all_checks(seed
     assert play(draw(seed)).violation is None
 
 
+def test_a_life_whose_data_grows_while_a_node_is_lost_passes_all_checks() -> None:
+    assert play(draw(GROWTH_SAMPLE)).violation is None
+
+
 def test_the_sample_has_every_step_that_only_the_last_families_draw() -> None:
     earlier = {one.name for seed in range(500) for one in draw(CHANGE_SEED_MIN + seed)}
-    sampled = {one.name for seed in (*WIDE_SAMPLE, *REINSTALL_SAMPLE) for one in draw(seed)}
+    sampled = {one.name for seed in (*WIDE_SAMPLE, *REINSTALL_SAMPLE, GROWTH_SAMPLE) for one in draw(seed)}
     assert KINDS.keys() - earlier - sampled == {"observe"}
 
 

@@ -6,13 +6,15 @@ A step of `edit` names fields of `Layout`. An edit that the API server would rej
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import replace
 from typing import Final
 
 from redoubt_operator.model.names import ANNOTATION_PAUSED
+from testbed.simulator.world import NotInTime
 from tests.sim.kubernetes import GRACE_MS
 from tests.sim.life.cluster import Cluster
-from tests.sim.life.disturbances import Disturbance, Effect
+from tests.sim.life.disturbances import NEVER, Disturbance, Effect
 from tests.sim.life.layout import AMPLE_MEMORY, AMPLE_SIZE, TINY_MEMORY, TINY_SIZE, Layout
 from tests.sim.life.life import SAMPLE_MS, Life
 from tests.sim.life.script import Step, Violation
@@ -23,6 +25,7 @@ from tests.sim.life.verdicts import IN_PROGRESS
 VERDICT_MS_MAX: Final = 120_000
 # A fault or an outage can delay the verdict for as long as it lasts.
 DISTURBED_WAIT_MS: Final = 5_000
+SCALE_IN_MS_MAX: Final = 20_000  # Two scrapes, and a small migration.
 
 
 def edit(life: Life, step: Step) -> None:
@@ -125,6 +128,58 @@ def await_verdict(life: Life, step: Step) -> None:
         life.run(SAMPLE_MS)
     verdicts.check()
     life.output.append(verdicts.summary())
+
+
+def await_scale_in(life: Life, step: Step) -> None:
+    """Wait until the last shard has given its slots away, and is not removed yet."""
+    cluster, last = life.cluster, len(life.cluster.members) - 1
+
+    def is_drained() -> bool:
+        master = len(cluster.members) > last and cluster.master_of(last)
+        return not master or not cluster.cluster(master).topology.myself.slots
+
+    with suppress(NotInTime):
+        life.world.run_until(is_drained, SCALE_IN_MS_MAX if last else 0)
+
+
+def await_growth(life: Life, step: Step) -> None:
+    """Check that the autoscaler answers memory pressure although one machine is still powered off."""
+    cluster, end_ms = life.cluster, life.world.now_ms + VERDICT_MS_MAX
+    faults = [one for one in life.disturbances.active() if one.effect is not Effect.PLANNED]
+    is_one_machine = [(one.is_off, len(one.machines)) for one in faults] == [(True, 1)]
+    is_plain = len(cluster.layouts) == 1 and cluster.replicas and cluster.layout.durability == "asynchronous"
+    if not (is_one_machine and is_plain):
+        return
+    _mark_not_ready(life, faults[0])
+    while faults[0].ended_ms == NEVER and (pressure := life.capacity.unanswered_pressure()):
+        if life.world.now_ms >= end_ms:
+            raise Violation("autoscaling", f"{pressure}, but the cluster does not grow: {cluster.describe()}")
+        life.run(SAMPLE_MS)
+
+
+def _mark_not_ready(life: Life, fault: Disturbance) -> None:
+    """Let Kubernetes notice a powered-off machine, and evict its Pods. Those stay until the fault ends."""
+    kubernetes = life.cluster.kubernetes
+
+    def mark(is_ready: bool) -> None:
+        for name in fault.machines & kubernetes.nodes.keys():
+            kubernetes.nodes[name] = replace(kubernetes.nodes[name], is_ready=is_ready)
+        life.cluster.unready = set() if is_ready else fault.machines
+        kubernetes.changes += 1
+
+    mark(False)
+    for placed in life.cluster.pods_on(fault.machines):
+        if not placed.pod.is_terminating:
+            now_s = life.world.now_ms / 1000
+            placed.pod = replace(placed.pod, deleting_since_s=now_s, grace_period_s=GRACE_MS // 1000)
+
+    def end() -> None:
+        mark(True)
+        for placed in life.cluster.pods_on(fault.machines):
+            if placed.pod.is_terminating:
+                kubernetes.delete(placed.pod.name, 0)
+
+    fault.on_end = end
 
 
 def correct_mistakes(life: Life) -> None:

@@ -152,6 +152,7 @@ class Cluster(Managed):
         self.has_deleted_claims = False
         self.removed: set[str] = set()
         self.cordoned: set[str] = set()
+        self.unready: set[str] = set()  # The scheduler avoids these machines.
         self.leader_machine = CONTROL_PLANE
         super().__init__(layout.seed, layout.shards, layout.replicas, world, **layout.spec())
 
@@ -174,7 +175,12 @@ class Cluster(Managed):
         zones = [self.zones.get(one) for one in taken]
         machines = self.random.sample(self.machines(), len(self.machines()))
         name = min(
-            machines, key=lambda one: (one in self.cordoned, zones.count(self.zones[one]), taken.count(one))
+            machines,
+            key=lambda one: (
+                one in self.cordoned | self.unready,
+                zones.count(self.zones[one]),
+                taken.count(one),
+            ),
         )
         return HostNode(name, zone=self.zones[name], is_cordoned=name in self.cordoned)
 

@@ -302,6 +302,22 @@ def draw_reinstalled_layout(random: Random, seed: int) -> Layout:
     )
 
 
+def draw_growing_layout(random: Random, seed: int) -> Layout:
+    """Draw an autoscaled cluster with replicas and a spare machine."""
+    persistence = random.choice(("none", "rdb", "aof"))
+    return Layout(
+        shards=random.choice((1, 2, 2)),
+        zones="abcd",
+        volumes="none" if persistence == "none" else "network",
+        persistence=persistence,
+        dataset="tiny",
+        resharding="on",
+        autoscaling=random.choice(("memory", "shards", "shards", "both")),
+        changes="on",
+        seed=seed,
+    )
+
+
 def draw_site_layout(random: Random, seed: int) -> Layout:
     """Draw a primary site that survives most faults by itself, and a standby that may have fewer shards."""
     shards = random.choice((1, 2, 2, 3))

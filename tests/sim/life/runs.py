@@ -28,6 +28,7 @@ from tests.sim.life.layout import (
     Layout,
     draw_changing_layout,
     draw_copies_layout,
+    draw_growing_layout,
     draw_layout,
     draw_migrating_layout,
     draw_reinstalled_layout,
@@ -40,7 +41,7 @@ from tests.sim.life.life import Life
 from tests.sim.life.logs import log, printed_log
 from tests.sim.life.script import DURATIONS, Step, Violation, parse_step
 from tests.sim.life.steps import KINDS, SHARED, perform
-from tests.sim.life.stories import LOWERED_STORIES, REINSTALL_STORIES, STORIES
+from tests.sim.life.stories import GROWTH_STORIES, LOWERED_STORIES, REINSTALL_STORIES, STORIES
 from tests.sim.life.volumes import SizedWorld
 
 STEPS_MAX: Final = 12
@@ -87,6 +88,8 @@ WIDE_SEED_MIN: Final = 4_000_000
 WIDE_LAYOUTS: Final = (*[draw_synchronous_layout] * 3, *[draw_copies_layout] * 4, draw_migrating_layout)
 # The seeds from here on are paused, lose the nodes of job Pods, and are recreated with another spec.
 REINSTALL_SEED_MIN: Final = 5_000_000
+# The seeds from here on need the autoscaler while a node is lost.
+GROWTH_SEED_MIN: Final = 6_000_000
 PLAIN_SHARE: Final = 0.7  # Such a story gets no optional arguments.
 STORY_SHARE: Final = 0.6
 SCALE_ALL_SHARE: Final = 0.6  # Otherwise one site scales alone.
@@ -145,6 +148,8 @@ class Outcome:
 def draw(seed: int) -> list[Step]:
     """Return the steps of a seed. The first one is `cluster`."""
     random = Random(f"life {seed}")
+    if seed >= GROWTH_SEED_MIN:
+        return _draw_stories(random, draw_growing_layout(random, seed), GROWTH_STORIES)
     if seed >= REINSTALL_SEED_MIN:
         return _draw_stories(random, draw_reinstalled_layout(random, seed), REINSTALL_STORIES)
     if seed >= WIDE_SEED_MIN:

@@ -536,12 +536,14 @@ KINDS: Final[dict[str, Kind]] = {
     "cut-source": _change(cut_source, {"for": (500, 4_000, 9_000)}, _has_source),
     "switch-source": _change(lambda life, _: life.migration.switch_source(), {}, _has_source),
     "kill-source": _change(lambda life, _: life.migration.kill_source(), {}, _has_source),
-    # Only the seeds with `reinstalls=on` draw the kinds from here to `await`.
+    # Only the seeds from 5,000,000 draw the kinds from here to `await`.
     "pause": _change(changes.pause, {"for": (None, 4_000, 9_000, 20_000)}, _is_reinstalled),
     "set-reclaim": _change(changes.edit, {"reclaim": ("Retain", "Retain", "Delete")}, _is_reinstalled),
     "lose-job-node": _change(
         lose_job_node, {"at": (None, "end")}, lambda layout: _is_reinstalled(layout) and _has_schedule(layout)
     ),
+    "await-scale-in": _change(changes.await_scale_in, {}, _is_autoscaled),
+    "await-growth": _change(changes.await_growth, {}, _is_autoscaled),
     "await": Kind(changes.await_verdict, weight=0, is_fault=False),
     "workload": Kind(workload, weight=0, is_fault=False),
     "wait": Kind(wait, weight=0, is_fault=False),

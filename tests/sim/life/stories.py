@@ -67,6 +67,14 @@ LOWERED_STORIES: Final = (
     "set-replicas replicas=2 then=8s, revert",
     "revert",
 )
+# For the autoscaled layouts. The data grows while a node is lost, also at each stage of a scale-in.
+GROWTH: Final = "fill percent=88 then=0, await-growth then=0, repair"
+GROWTH_STORIES: Final = (
+    f"power-off then=8s, {GROWTH}",
+    f"calm-down for=9s, power-off then=8s, {GROWTH}",
+    f"calm-down for=9s then=0, await-scale-in then=0, power-off then=8s, {GROWTH}",
+    f"scale then=300ms, power-off then=8s, {GROWTH}",
+)
 # For the layouts with `reinstalls=on`. A person deletes only a cluster that has recovered from all faults.
 CALM: Final = "repair then=8s"
 OWNED: Final = f"{CALM}, set-reclaim reclaim=Delete then=2s"

@@ -469,6 +469,11 @@ class ClusterView:
     def host(self, server: Server) -> HostNode | None:
         return None if self.nodes is None else self.nodes.get(server.pod.node)
 
+    def is_on_unreachable_node(self, server: Server) -> bool:
+        """Return whether neither the server nor its node responds."""
+        host = self.host(server)
+        return server.state is not ServerState.REACHABLE and host is not None and not host.is_ready
+
     def must_wait_for(self, server: Server) -> bool:
         """Return whether to wait for an unreachable member, because other members may still talk to it.
 

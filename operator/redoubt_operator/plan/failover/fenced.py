@@ -60,6 +60,8 @@ def _has_absent_successor(view: ClusterView, shard: Shard) -> bool:
     successor = next((one for one in shard.servers if one.pod.name == last_pod), None)
     if master is None or master.status is None or successor is None or successor is master:
         return False
+    if shard.is_empty and view.is_on_unreachable_node(successor):
+        return False  # An idle master serves nothing, and takes a new epoch only with its first slots.
     epoch = master.status.config_epoch
     if successor.status is None:
         return successor.state is not ServerState.LOST and last_epoch > epoch

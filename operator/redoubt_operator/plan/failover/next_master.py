@@ -13,9 +13,10 @@ from typing import Final
 from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.conditions import SlotsCovered
 from redoubt_operator.model.observation import MemberStatus, Phase, Unknown
+from redoubt_operator.model.slots import SLOTS
 from redoubt_operator.model.tie_breaker import State
 from redoubt_operator.model.timers import NODE_TIMEOUT_MS, RETURN_S
-from redoubt_operator.plan.core.conditions import CACHE_POLICIES, age_s, unavailable_s
+from redoubt_operator.plan.core.conditions import CACHE_POLICIES, age_s, slots_served, unavailable_s
 from redoubt_operator.plan.core.deletion_hints import deletion_hint, describe_copies
 from redoubt_operator.plan.core.draft import Blocker
 from redoubt_operator.plan.core.messages import counted, named, sentences
@@ -209,10 +210,23 @@ def _first_master(view: ClusterView, shard: Shard) -> Decision:
         # With the recorded shard count, an interrupted creation splits the slots the same way.
         is_ready = view.shards_recorded is not None and not _waits_for_volumes(view)
         role = f"the first master of new shard {shard.index}"
-    if candidate is None or not shard.is_complete or not is_ready:
+    if candidate is None or not (shard.is_complete or _has_lost_no_slots(view, shard)) or not is_ready:
         return Wait(f"Shard {shard.index} is not certainly new.")
     because = f"Pod {candidate.pod.name} becomes {role}."
     return Assign(candidate, because, is_newest=shard.is_empty, needs_slots=True)
+
+
+def _has_lost_no_slots(view: ClusterView, shard: Shard) -> bool:
+    """Return whether an empty shard lacks only members on lost nodes, and those can own no slot.
+
+    A target gets slots only from a source that then stops serving them, or still reports the migration.
+    """
+    rest = [one for one in shard.servers if not view.is_on_unreachable_node(one)]
+    if not shard.is_empty or len(rest) == len(shard.servers) or shard.foreign_pods or view.unseen:
+        return False
+    is_rest_seen = all(one.is_staying and one.status is not None and not one.status.loading for one in rest)
+    is_moving = any(view.is_moving(one.index) for one in view.shards)
+    return is_rest_seen and not is_moving and slots_served(view) == SLOTS
 
 
 def _waits_for_volumes(view: ClusterView) -> bool:

@@ -149,7 +149,7 @@ def create_missing_pods(
     present = [
         one
         for one in shard.servers
-        if (one.is_staying and not _is_on_unreachable_node(view, one)) or _will_free_volume(one, now_s)
+        if (one.is_staying and not _is_cut_off(view, one)) or _will_free_volume(one, now_s)
     ]
     missing = members_wanted(spec, view, shard) - len(present) if draft.can_create_pods else 0
     missing -= sum(bool(pod.claim) for pod in shard.foreign_pods if shard.master is None)
@@ -316,10 +316,9 @@ def _delete_volumes(spec: ClusterSpec, shard: Shard, draft: Draft) -> None:
         draft.do(DeleteClaim(claim.name, claim.uid, claim.resource_version, because, shard.index), WAITING_S)
 
 
-def _is_on_unreachable_node(view: ClusterView, server: Server) -> bool:
-    """Return whether both the Pod and its node are unreachable. The shard then needs another member."""
-    host = view.host(server)
-    return server.state is ServerState.UNREACHABLE and host is not None and not host.is_ready
+def _is_cut_off(view: ClusterView, server: Server) -> bool:
+    """Return whether a running Pod and its node are unreachable. The shard then needs another member."""
+    return server.state is ServerState.UNREACHABLE and view.is_on_unreachable_node(server)
 
 
 def _will_free_volume(server: Server, now_s: float) -> bool:

@@ -7,8 +7,9 @@ The status stores the chosen size, and `with_autoscaled_size` merges that size i
 handle the change like a user's edit. If a user, `kubectl scale` or an HPA changes `shards` or the memory
 limit, autoscaling restarts from the new size. A new shard count alone keeps the autoscaled memory limit.
 
-A blocked resharding never settles, and more capacity may be its remedy. The cluster then still grows, from
-the number of shards that it really has. Only the autoscaler can withdraw a scale-in that it has requested.
+A blocked resharding or a lost node may never settle, while the data keeps growing. The cluster then still
+grows, from the number of shards that it really uses, but never shrinks. Only the autoscaler can withdraw a
+scale-in that it has requested.
 """
 
 from collections.abc import Mapping
@@ -24,7 +25,7 @@ from redoubt_operator.model.timestamps import rfc3339, seconds
 from redoubt_operator.plan.core.cache_curve import cache_curve
 from redoubt_operator.plan.core.conditions import previous_condition
 from redoubt_operator.plan.core.draft import SOON_S, Draft
-from redoubt_operator.plan.core.view import ClusterView
+from redoubt_operator.plan.core.view import ClusterView, Shard
 from redoubt_operator.plan.manifests.volume_memory import recorded_specs
 from redoubt_operator.plan.scaling.hit_ratio_target import HitRatioTarget
 from redoubt_operator.plan.scaling.last_step import (
@@ -35,7 +36,7 @@ from redoubt_operator.plan.scaling.last_step import (
     undoing_step,
     withdrawing_step,
 )
-from redoubt_operator.plan.scaling.load import Situation, load_of
+from redoubt_operator.plan.scaling.load import Situation, load_of, loaded_shards, reachable
 from redoubt_operator.plan.scaling.scale_down import end_window, scale_down
 from redoubt_operator.plan.scaling.scale_up import scale_up
 from redoubt_operator.plan.scaling.size import Size, within_bounds
@@ -48,7 +49,11 @@ from redoubt_operator.resource.spec import ClusterSpec, read_spec
 from redoubt_operator.resource.spec_in_effect import STATUS_FIELD
 
 RESHARDING_REASONS: Final = ("SlotsMove", "ShardsChange")  # Of the condition Reconciling.
-RESHARDING_BLOCKERS: Final = (BlockerReason.NO_HEADROOM, BlockerReason.MOVE_FAILS)
+RESHARDING_BLOCKERS: Final = (
+    BlockerReason.NO_HEADROOM,
+    BlockerReason.MOVE_FAILS,
+    BlockerReason.SCALE_IN_WAITS,
+)
 PREVIOUS_MEMORY: Final = "previousMemory"
 REBALANCE_TIMEOUT_S: Final = 300  # A rebalance that cannot be planned must not prevent growth.
 
@@ -135,9 +140,10 @@ def autoscale(asked: ClusterSpec, view: ClusterView, draft: Draft, now_s: float)
             _apply(requested, withdrawal, draft)
             return
     is_blocked = _is_resharding_blocked(draft)
-    actual = replace(size, shards=len(view.shards)) if is_blocked else size
+    actual = replace(size, shards=len(loaded_shards(view))) if is_blocked else size
     target = _target(asked, scaling, actual, view)
-    now = Situation(asked, scaling, actual, load, target, row, now_s, is_blocked)
+    is_hindered = is_blocked or any(_has_lost_member(view, shard) for shard in view.shards)
+    now = Situation(asked, scaling, actual, load, target, row, now_s, is_hindered)
     # A cache evicts at the start of a scale-down, so the undoing does not wait for the rolling update.
     step = undoing_step(now) if load.rates_since_s >= changed_s else None
     if step is None:
@@ -169,7 +175,7 @@ def _next_step(now: Situation, draft: Draft, *, has_rates: bool) -> Step | None:
     if growth.step is not None or growth.rebalance:
         end_window(now.row)
         return growth.step
-    return scale_down(now) if has_rates and not now.is_resharding_blocked else None
+    return scale_down(now) if has_rates and not now.is_hindered else None
 
 
 def _awaits_rebalance(row: dict[str, Any], view: ClusterView, draft: Draft, now_s: float) -> bool:
@@ -253,17 +259,25 @@ def _is_settled(spec: ClusterSpec, size: Size, view: ClusterView, draft: Draft) 
     return (
         not draft.busy
         and (is_resharded or _is_resharding_blocked(draft))
-        and all(
-            shard.master is not None
-            and len(shard.staying) == spec.members_per_shard
-            and len(shard.healthy_replicas) == spec.replicas_per_shard
-            and all(
-                one.pod.revision == view.revision or one.pod.name in view.pods_deferred
-                for one in shard.staying
-            )
-            for shard in view.shards
-        )
+        and all(_is_shard_settled(spec, view, shard) for shard in loaded_shards(view))
     )
+
+
+def _is_shard_settled(spec: ClusterSpec, view: ClusterView, shard: Shard) -> bool:
+    """A lost member's replacement may find no node, so such a shard needs only its master."""
+    staying = [one for one in reachable(view, shard) if one.is_staying]
+    is_whole = (
+        len(staying) == spec.members_per_shard and len(shard.healthy_replicas) == spec.replicas_per_shard
+    )
+    return (
+        shard.master is not None
+        and (is_whole or _has_lost_member(view, shard))
+        and all(one.pod.revision == view.revision or one.pod.name in view.pods_deferred for one in staying)
+    )
+
+
+def _has_lost_member(view: ClusterView, shard: Shard) -> bool:
+    return len(reachable(view, shard)) < len(shard.servers)
 
 
 def _is_updated(spec: ClusterSpec, view: ClusterView) -> bool:
@@ -286,7 +300,7 @@ def _has_stale_scrape(spec: ClusterSpec, size: Size, view: ClusterView, draft: D
     maxmemory_min = maxmemory_for(spec, size.memory_bytes) if has_grown else 0
     return any(
         isinstance(sample, Unknown) or sample.taken_at_s < settled_s or sample.maxmemory_bytes < maxmemory_min
-        for sample in (server.sample for server in view.servers)
+        for sample in (one.sample for shard in loaded_shards(view) for one in reachable(view, shard))
     )
 
 

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from redoubt_operator.model.observation import Unknown
 from redoubt_operator.model.sample import Sample
-from redoubt_operator.plan.core.view import ClusterView
+from redoubt_operator.plan.core.view import ClusterView, Server, ServerState, Shard
 from redoubt_operator.plan.scaling.hit_ratio_target import HitRatioTarget
 from redoubt_operator.plan.scaling.size import Size
 from redoubt_operator.resource.autoscaling import Autoscaling
@@ -74,7 +74,7 @@ class Situation:
     target: HitRatioTarget | None  # None without a target hit ratio or without an estimate.
     row: dict[str, Any]
     now_s: float
-    is_resharding_blocked: bool = False
+    is_hindered: bool = False  # A resharding is blocked or a member is lost, which permits only growth.
 
     @property
     def target_miss_ratio(self) -> float | None:
@@ -86,8 +86,8 @@ def load_of(view: ClusterView, changed_at_s: float, interval_s: float) -> Load |
     """Return the load, or None until a master has been scraped since the last change."""
     members = tuple(
         MemberLoad(server.pod.name, shard.index, server is shard.master, server.sample)
-        for shard in view.shards
-        for server in shard.servers
+        for shard in loaded_shards(view)
+        for server in reachable(view, shard)
         if not isinstance(server.sample, Unknown)
         and server.sample.taken_at_s > changed_at_s
         and server.sample.maxmemory_bytes > 0
@@ -95,4 +95,16 @@ def load_of(view: ClusterView, changed_at_s: float, interval_s: float) -> Load |
     if not any(one.is_master for one in members):
         return None
     oldest_s = min(one.sample.taken_at_s for one in members)
-    return Load(members, len(members) == len(view.servers), oldest_s - SCRAPES_PER_RATE * interval_s)
+    expected = sum(len(reachable(view, shard)) for shard in loaded_shards(view))
+    return Load(members, len(members) == expected, oldest_s - SCRAPES_PER_RATE * interval_s)
+
+
+def loaded_shards(view: ClusterView) -> list[Shard]:
+    """Return all shards except those that have given their slots away, and only await their removal."""
+    return [shard for shard in view.shards if not (shard.is_empty and shard.is_leaving)]
+
+
+def reachable(view: ClusterView, shard: Shard) -> list[Server]:
+    """Return the members without those of a lost node, whose Pods can stay until a person acts."""
+    lost = (ServerState.UNREACHABLE, ServerState.LOST)
+    return [one for one in shard.servers if one.state not in lost and not view.is_on_unreachable_node(one)]

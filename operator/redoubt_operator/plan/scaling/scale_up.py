@@ -154,7 +154,7 @@ def _indivisible_slot(now: Situation, trigger: Trigger, shard: int) -> str:
 def _may_rebalance(now: Situation) -> bool:
     """Return whether the user lets the autoscaler move slots, and it has not tried that today."""
     moves_slots = now.scaling.shards is not None and now.scaling.mode is ScalingMode.APPLY
-    moves_slots &= not now.is_resharding_blocked  # The request would wait, and hold up the growth.
+    moves_slots &= not now.is_hindered  # The request would wait, and hold up the growth.
     is_new = now.now_s - (seconds(now.row.get("rebalancedAt")) or 0.0) > DAY_S
     return moves_slots and is_new and (now.row.get("lastStep") or {}).get("result") != Result.NO_GAIN
 

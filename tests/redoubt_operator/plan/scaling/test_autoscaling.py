@@ -118,6 +118,15 @@ def test_the_autoscaler_withdraws_its_own_scale_in_if_the_data_has_grown_and_the
     assert ("scaleDownAfter" in world.status["autoscaling"]) is not is_blocked
 
 
+@pytest.mark.parametrize(("data_mib", "memory"), [(2, "384Mi"), (460, "576Mi")])
+def test_a_cluster_with_an_unreachable_replica_grows_but_does_not_shrink(data_mib: int, memory: str) -> None:
+    limits = {"resources": {"limits": {"memory": "384Mi"}}}
+    world = running({"shards": 2, **limits, "autoscaling": {**MEMORY, "calmFor": "1m"}})
+    world.hosts["demo-0-1"].is_silent = True
+    live(world, 200, data_mib)
+    assert size(world) == (2, memory)
+
+
 def test_an_hour_of_a_filling_writer_never_fills_a_member_and_does_not_flap() -> None:
     world = running({"shards": 2, "autoscaling": BOTH})
     highest = live(world, 3600, lambda second: min(1500.0, 100 + second / 2))
