@@ -145,8 +145,9 @@ def await_scale_in(life: Life, step: Step) -> None:
 def await_growth(life: Life, step: Step) -> None:
     """Check that the autoscaler answers memory pressure although one machine is still powered off."""
     cluster, end_ms = life.cluster, life.world.now_ms + VERDICT_MS_MAX
-    faults = [one for one in life.disturbances.active() if one.effect is not Effect.PLANNED]
-    is_one_machine = [(one.is_off, len(one.machines)) for one in faults] == [(True, 1)]
+    # After an earlier fault that has not settled, the lost machine may have had a shard's only current copy.
+    faults = [one for one in life.disturbances.unsettled() if one.effect is not Effect.PLANNED]
+    is_one_machine = [(one.is_off, len(one.machines), one.ended_ms) for one in faults] == [(True, 1, NEVER)]
     is_plain = len(cluster.layouts) == 1 and cluster.replicas and cluster.layout.durability == "asynchronous"
     if not (is_one_machine and is_plain):
         return
