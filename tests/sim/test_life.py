@@ -47,7 +47,7 @@ pytestmark = SLOW_MODULE
 PAIR = Layout(topology="Replicated", shards=1)
 LONG_RUN = range(3_000)
 WIDE_SAMPLE = [WIDE_SEED_MIN + one for one in (15, 113, 148, 241, 316, 461, 492, 514)]
-REINSTALL_SAMPLE = [REINSTALL_SEED_MIN + one for one in (12, 19, 20)]
+REINSTALL_SAMPLE = [REINSTALL_SEED_MIN + one for one in (12, 19, 25)]
 GROWTH_SAMPLE = GROWTH_SEED_MIN + 3
 
 

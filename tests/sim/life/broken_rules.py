@@ -472,7 +472,7 @@ REINSTALL_RULES: Final = (
         PLAN + "scaling/memory_fit.py",
         " or _spec_of_volumes(spec, origin, seen)",
         ' or ""',
-        seed=5_000_020,
+        seed=5_000_025,
     ),
     BrokenRule(
         "a-new-cluster-forgets-its-growth",
