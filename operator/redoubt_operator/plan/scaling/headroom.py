@@ -6,7 +6,7 @@ spread over its slots. Under an allkeys eviction policy, everything fits (`leavi
 A snapshot counts with the size of the data in memory, although it is usually smaller.
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Final
 
 from redoubt_operator.model.observation import Unknown
@@ -16,6 +16,7 @@ from redoubt_operator.plan.core.conditions import CACHE_POLICIES
 from redoubt_operator.plan.core.view import ClusterView, Server, Shard
 from redoubt_operator.plan.owned.volumes import capacity_bytes
 from redoubt_operator.resource.directives import has_save_points
+from redoubt_operator.resource.memory import EvictionPolicy
 from redoubt_operator.resource.spec import ClusterSpec
 from redoubt_operator.resource.storage import PersistenceMode
 
@@ -27,18 +28,33 @@ Moves = Mapping[tuple[int, int], tuple[SlotRange, ...]]
 
 def headroom_shortfall(view: ClusterView, moves: Moves, spec: ClusterSpec) -> str:
     """Describe each member that would exceed its memory or its volume, or return "" if everything fits."""
+    reasons = (
+        _memory_shortfall(spec, shard, server, coming) or _volume_shortfall(spec, view, server, coming)
+        for shard, server, coming in _receivers(view, moves)
+    )
+    return " ".join(filter(None, reasons))
+
+
+def memory_shortfall(view: ClusterView, moves: Moves, spec: ClusterSpec) -> str:
+    """Describe each member that would exceed its memory, or return "" if everything fits."""
+    return " ".join(filter(None, (_memory_shortfall(spec, *one) for one in _receivers(view, moves))))
+
+
+def evicts_for_imports(spec: ClusterSpec) -> bool:
+    """Return whether a full target would evict keys that must stay, instead of refusing the migration."""
+    return spec.memory.eviction_policy not in (*CACHE_POLICIES, EvictionPolicy.NOEVICTION)
+
+
+def _receivers(view: ClusterView, moves: Moves) -> Iterator[tuple[Shard, Server, int]]:
+    """Yield each member whose shard grows, with the net incoming bytes."""
     change: dict[int, int] = {}
     for (source, target), slots in moves.items():
         size = _size_of(view.shards[source], slots)
         change[target] = change.get(target, 0) + size
         change[source] = change.get(source, 0) - size
-    reasons = (
-        _memory_shortfall(spec, shard, server, coming) or _volume_shortfall(spec, view, server, coming)
-        for shard in view.shards
-        if (coming := change.get(shard.index, 0)) > 0
-        for server in shard.staying
-    )
-    return " ".join(filter(None, reasons))
+    for shard in view.shards:
+        if (coming := change.get(shard.index, 0)) > 0:
+            yield from ((shard, server, coming) for server in shard.staying)
 
 
 def _memory_shortfall(spec: ClusterSpec, shard: Shard, server: Server, coming: int) -> str:
@@ -81,15 +97,16 @@ def _is_relief(view: ClusterView, total: int, space: int) -> bool:
 
 
 def used_bytes(server: Server, shard: Shard) -> int:
-    """Return a member's scraped memory usage, or the size of its shard's slots if that is larger.
-
-    The slot statistics are from this reconcile, and clients may have written a lot since the last scrape.
-    """
-    scraped = 0 if isinstance(server.sample, Unknown) else server.sample.used_memory_bytes
+    """Return a member's memory usage, or the size of its shard's slots if that is larger."""
     master = shard.master
-    if master is None or isinstance(master.slot_stats, Unknown):
-        return scraped
-    return max(scraped, sum(one.memory_bytes for one in master.slot_stats))
+    stats = () if master is None or isinstance(master.slot_stats, Unknown) else master.slot_stats
+    return max(_reported_bytes(server), sum(one.memory_bytes for one in stats))
+
+
+def _reported_bytes(server: Server) -> int:
+    """The size of the dataset is from this reconcile, and may have grown a lot since the last scrape."""
+    scraped = 0 if isinstance(server.sample, Unknown) else server.sample.used_memory_bytes
+    return max(scraped, 0 if server.status is None else server.status.dataset_bytes)
 
 
 def limit_bytes(server: Server) -> int:
@@ -110,9 +127,7 @@ def _size_of(source: Shard, slots: tuple[SlotRange, ...]) -> int:
     if master is not None and not isinstance(master.slot_stats, Unknown):
         return sum(one.memory_bytes for one in master.slot_stats if one.slot in moved)
     held = sum(len(one) for one in source.slots)
-    if master is None or isinstance(master.sample, Unknown) or not held:
-        return 0
-    return master.sample.used_memory_bytes * len(moved) // held
+    return 0 if master is None or not held else _reported_bytes(master) * len(moved) // held
 
 
 def _mib(number: int) -> str:

@@ -40,7 +40,7 @@ from redoubt_operator.plan.core.slot_ownership import covers, intersection, over
 from redoubt_operator.plan.core.view import ClusterView, Server, Shard
 from redoubt_operator.plan.members.member_count import is_outdated
 from redoubt_operator.plan.owned.volumes import is_undersized
-from redoubt_operator.plan.scaling.headroom import headroom_shortfall
+from redoubt_operator.plan.scaling.headroom import evicts_for_imports, headroom_shortfall, memory_shortfall
 from redoubt_operator.plan.scaling.hot_slots import spread_hot_slots
 from redoubt_operator.plan.scaling.open_slots import open_slots
 from redoubt_operator.plan.scaling.slot_placement import moves_of, place_slots, slot_weights
@@ -199,6 +199,10 @@ def _start_moves(
 ) -> MigrationJournal:
     """Start pending migrations, up to the concurrency limit."""
     draft.requeue(POLL_S)
+    if evicts_for_imports(spec) and view.was_planning:
+        rest = {(move.source, move.target): move.slots for move in journal.unfinished}
+        if shortfall := memory_shortfall(view, rest, spec):
+            return _drop_outgrown_plan(view, journal, shortfall, draft, now_s)
     written = {(move.source, move.target) for move in view.journal.moves}
     under_way = sum(move.state is MigrationState.MOVING for move in journal.moves)
     moves = []
@@ -226,6 +230,19 @@ def _start_moves(
             move = replace(move, state=MigrationState.MOVING, retry_at="")
         moves.append(move)
     return journal.with_moves(moves)
+
+
+def _drop_outgrown_plan(
+    view: ClusterView, journal: MigrationJournal, shortfall: str, draft: Draft, now_s: float
+) -> MigrationJournal:
+    """Drop the pending migrations. `_plan_moves` then decides again on those that the spec needs."""
+    if any(move.state is MigrationState.MOVING for move in journal.moves):
+        draft.is_planning = True
+        return journal  # The keys of a running migration count twice.
+    for move in journal.unfinished:
+        if not _is_needed(view, move.source, move.target):
+            journal = _give_up(view, journal, move, shortfall, draft, now_s)
+    return journal.with_moves(move for move in journal.moves if move.is_over)
 
 
 def _is_needed(view: ClusterView, source: int, sink: int) -> bool:
@@ -256,6 +273,9 @@ def _start_move(spec: ClusterSpec, view: ClusterView, move: PlannedMigration, dr
     rest = intersection(move.slots, _owned_slots(view, source))
     is_met = donor.knows(receiver.node_id) is not None
     if isinstance(donor.migrations, Unknown) or donor.exports or not is_met or not rest:
+        return False
+    if evicts_for_imports(spec) and not view.was_planning:
+        draft.is_planning = True  # The data may have grown, and only the slot statistics show where.
         return False
     because = f"Migrating {move}: {format_slots(rest)}."
     draft.do(MigrateSlots(target(donor), rest, receiver.node_id, because, source.index), POLL_S)

@@ -12,6 +12,7 @@ from redoubt_operator.model.actions import (
     Forget,
     MigrateSlots,
     PatchClaim,
+    RecordEvent,
 )
 from redoubt_operator.model.sample import Sample
 from testbed.data_plane.replies import figures_of
@@ -142,6 +143,40 @@ def test_a_migration_that_fails_after_the_data_has_grown_names_the_lack_of_headr
     assert "MoveFails" not in blockers(world)
 
 
+@pytest.mark.parametrize("started", [0, 1])
+@pytest.mark.parametrize("key_kib", [900, 1_000])
+def test_a_target_that_would_evict_gets_slots_only_if_the_data_still_fits(started, key_kib):
+    world = running({"shards": 3, "memory": {"evictionPolicy": "volatile-lru"}})
+    world.edit(shards=2)
+
+    def migrations():
+        return sum(isinstance(one, MigrateSlots) for one in world.log)
+
+    until(world, lambda: bool(world.status.get("moves")) and migrations() == started)
+    world.key_bytes = key_kib * 1024  # Each target gets 150 keys, and has 138 MiB for them.
+    until(world, lambda: "NoHeadroom" in blockers(world) or not world.shard(2), rounds=120)
+    assert (migrations(), "NoHeadroom" in blockers(world)) == (
+        (2, False) if key_kib == 900 else (started, True)
+    )
+    world.key_bytes = 1024
+    world.converge()
+    assert is_balanced(world, 2)
+
+
+@pytest.mark.parametrize(("key_kib", "is_skipped"), [(900, False), (1_000, True)])
+def test_a_scale_out_skips_only_the_migrations_for_which_the_new_shard_would_evict(key_kib, is_skipped):
+    memory = {"evictionPolicy": "volatile-ttl"}
+    world = running({"shards": 3, "memory": memory, "update": {"movesAtOnce": 1}})
+    world.key_bytes = 900 * 1024  # The new shard gets 150 keys.
+    world.edit(shards=4)
+    until(world, lambda: any(isinstance(one, MigrateSlots) for one in world.log), rounds=120)
+    world.key_bytes, planned = key_kib * 1024, len(world.status["moves"])
+    world.converge()
+    started = sum(isinstance(one, MigrateSlots) for one in world.log)
+    reasons = {one.reason for one in world.log if isinstance(one, RecordEvent)}
+    assert ("MoveSkipped" in reasons, started) == (is_skipped, 1 if is_skipped else planned)
+
+
 def test_headroom_includes_writes_since_the_last_scrape():
     world = running({"shards": 2})
     world.key_bytes = 800 * 1024  # 78 MiB a shard: one would do, both do not fit
@@ -169,11 +204,13 @@ def test_headroom_uses_the_available_slot_sizes_if_one_master_has_none(monkeypat
     assert "would receive 500.0 MiB." in blockers(world)["NoHeadroom"]
 
 
-def test_headroom_falls_back_to_metrics_without_slot_sizes(monkeypatch):
+@pytest.mark.parametrize(("scraped_mib", "current_mib"), [(100, 1), (1, 100)])
+def test_headroom_falls_back_to_totals_without_slot_sizes(monkeypatch, scraped_mib, current_mib):
     monkeypatch.setattr("tests.redoubt_operator.world.figures_of", lambda server, key_bytes: ())
     world = running({"shards": 2})
     for host in world.hosts.values():
-        host.server.sample = Sample(world.now_s, 100 * 2**20, 138 * 2**20)
+        host.server.sample = Sample(world.now_s, scraped_mib * 2**20, 138 * 2**20)
+        host.server.dataset_bytes = current_mib * 2**20
     world.edit(shards=1)
     for _ in range(6):
         world.reconcile()
