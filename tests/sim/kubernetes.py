@@ -84,6 +84,7 @@ class Kubernetes:
         self.events: list[do.RecordEvent] = []
         # By claim name: the node of each volume. None unless the volumes are local.
         self.pinned: dict[str, str] | None = None
+        self.off_for_good: set[str] = set()  # The Nodes that will never be ready again.
         self.on_new_pod: Callable[[], None] = lambda: None
         # Returns the node for a new Pod of a shard.
         self.schedule: Callable[[int], HostNode] = lambda shard: HostNode(f"node-{self._serial}")
@@ -277,7 +278,7 @@ class Kubernetes:
             placed.is_held = True
         elif pod.claim and self.pinned is not None:
             placed.pod = replace(pod, node=self.pinned.setdefault(pod.claim, node))
-            if self.volumes[pod.claim][0].uid in self.stranded():
+            if self.volumes[pod.claim][0].uid in self.stranded() or placed.pod.node in self.off_for_good:
                 placed.pod = replace(pod, node="", unschedulable="volume node affinity conflict")
                 placed.is_held = True
         self.on_new_pod()

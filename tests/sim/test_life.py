@@ -27,6 +27,7 @@ from tests.sim.life.runs import (
     CHANGE_SEED_MIN,
     FAULTS_MAX,
     GROWTH_SEED_MIN,
+    NOT_READY_SEED_MIN,
     REINSTALL_SEED_MIN,
     RESHARDING_FAULTS,
     RESHARDING_SEED_MIN,
@@ -48,7 +49,7 @@ PAIR = Layout(topology="Replicated", shards=1)
 LONG_RUN = range(3_000)
 WIDE_SAMPLE = [WIDE_SEED_MIN + one for one in (15, 113, 148, 241, 316, 461, 492, 514)]
 REINSTALL_SAMPLE = [REINSTALL_SEED_MIN + one for one in (12, 19, 25)]
-GROWTH_SAMPLE = GROWTH_SEED_MIN + 3
+LOST_NODE_SAMPLE = [GROWTH_SEED_MIN, NOT_READY_SEED_MIN + 2]
 
 
 @pytest.mark.parametrize("seed", [*range(1, 5), *(RESHARDING_SEED_MIN + one for one in (2, 8, 13))])
@@ -71,13 +72,16 @@ def test_a_life_with_pauses_lost_job_pods_and_recreations_passes_all_checks(seed
     assert play(draw(seed)).violation is None
 
 
-def test_a_life_whose_data_grows_while_a_node_is_lost_passes_all_checks() -> None:
-    assert play(draw(GROWTH_SAMPLE)).violation is None
+@pytest.mark.parametrize("seed", LOST_NODE_SAMPLE)
+def test_a_life_whose_data_grows_while_a_node_is_lost_passes_all_checks(seed: int) -> None:
+    assert play(draw(seed)).violation is None
 
 
 def test_the_sample_has_every_step_that_only_the_last_families_draw() -> None:
     earlier = {one.name for seed in range(500) for one in draw(CHANGE_SEED_MIN + seed)}
-    sampled = {one.name for seed in (*WIDE_SAMPLE, *REINSTALL_SAMPLE, GROWTH_SAMPLE) for one in draw(seed)}
+    sampled = {
+        one.name for seed in (*WIDE_SAMPLE, *REINSTALL_SAMPLE, *LOST_NODE_SAMPLE) for one in draw(seed)
+    }
     assert KINDS.keys() - earlier - sampled == {"observe"}
 
 

@@ -19,7 +19,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from tests.sim.life.runs import CHANGE_SEED_MIN, REINSTALL_SEED_MIN, WIDE_SEED_MIN
+from tests.sim.life.runs import CHANGE_SEED_MIN, GROWTH_SEED_MIN, REINSTALL_SEED_MIN, WIDE_SEED_MIN
 
 ROOT: Final = Path(__file__).parents[3]
 CAUGHT_MIN: Final = 29
@@ -495,12 +495,29 @@ REINSTALL_RULES: Final = (
         "pass",
         seed=5_000_019,
     ),
+    BrokenRule(
+        "headroom-trusts-an-old-scrape",
+        PLAN + "scaling/headroom.py",
+        "max(scraped, 0 if server.status is None else server.status.dataset_bytes)",
+        "scraped",
+        seed=5_000_020,
+    ),
+)
+GROWTH_RULES: Final = (
+    BrokenRule(
+        "a-lost-member-with-a-volume-still-counts",
+        PLAN + "members/member_count.py",
+        "not _is_cut_off(view, one) if one.is_staying",
+        "one.pod.claim or not _is_cut_off(view, one) if one.is_staying",
+        seed=6_000_000,
+    ),
 )
 FAMILIES: Final = {
     0: RULES,
     CHANGE_SEED_MIN: CHANGE_RULES,
     WIDE_SEED_MIN: WIDE_RULES,
     REINSTALL_SEED_MIN: REINSTALL_RULES,
+    GROWTH_SEED_MIN: GROWTH_RULES,
 }
 ALL_RULES: Final = tuple(rule for rules in FAMILIES.values() for rule in rules)
 

@@ -17,6 +17,7 @@ from tests.sim.life.cluster import Cluster
 from tests.sim.life.disturbances import NEVER, Disturbance, Effect
 from tests.sim.life.layout import AMPLE_MEMORY, AMPLE_SIZE, TINY_MEMORY, TINY_SIZE, Layout
 from tests.sim.life.life import SAMPLE_MS, Life
+from tests.sim.life.not_ready import mark_not_ready
 from tests.sim.life.script import Step, Violation
 from tests.sim.life.standby import PRIMARY, STANDBY
 from tests.sim.life.verdicts import IN_PROGRESS
@@ -151,36 +152,11 @@ def await_growth(life: Life, step: Step) -> None:
     is_plain = len(cluster.layouts) == 1 and cluster.replicas and cluster.layout.durability == "asynchronous"
     if not (is_one_machine and is_plain):
         return
-    _mark_not_ready(life, faults[0])
+    mark_not_ready(life, step)
     while faults[0].ended_ms == NEVER and (pressure := life.capacity.unanswered_pressure()):
         if life.world.now_ms >= end_ms:
             raise Violation("autoscaling", f"{pressure}, but the cluster does not grow: {cluster.describe()}")
         life.run(SAMPLE_MS)
-
-
-def _mark_not_ready(life: Life, fault: Disturbance) -> None:
-    """Let Kubernetes notice a powered-off machine, and evict its Pods. Those stay until the fault ends."""
-    kubernetes = life.cluster.kubernetes
-
-    def mark(is_ready: bool) -> None:
-        for name in fault.machines & kubernetes.nodes.keys():
-            kubernetes.nodes[name] = replace(kubernetes.nodes[name], is_ready=is_ready)
-        life.cluster.unready = set() if is_ready else fault.machines
-        kubernetes.changes += 1
-
-    mark(False)
-    for placed in life.cluster.pods_on(fault.machines):
-        if not placed.pod.is_terminating:
-            now_s = life.world.now_ms / 1000
-            placed.pod = replace(placed.pod, deleting_since_s=now_s, grace_period_s=GRACE_MS // 1000)
-
-    def end() -> None:
-        mark(True)
-        for placed in life.cluster.pods_on(fault.machines):
-            if placed.pod.is_terminating:
-                kubernetes.delete(placed.pod.name, 0)
-
-    fault.on_end = end
 
 
 def correct_mistakes(life: Life) -> None:

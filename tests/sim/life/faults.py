@@ -98,6 +98,7 @@ def lose_node(life: Life, step: Step, victim: Placed, keeps_node: bool = False) 
         placed.is_held = True
     if keeps_node:
         cluster.kubernetes.nodes[machine] = HostNode(machine, is_ready=False, zone=cluster.zones[machine])
+        cluster.kubernetes.off_for_good.add(machine)
         return
     cluster.kubernetes.nodes.pop(machine, None)
     for claim, node in (cluster.kubernetes.pinned or {}).items():

@@ -10,7 +10,7 @@ import traceback
 from collections.abc import Iterable, Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass, field, replace
-from itertools import combinations, product
+from itertools import combinations, pairwise, product
 from pathlib import Path
 from random import Random
 from tempfile import TemporaryDirectory
@@ -90,6 +90,9 @@ WIDE_LAYOUTS: Final = (*[draw_synchronous_layout] * 3, *[draw_copies_layout] * 4
 REINSTALL_SEED_MIN: Final = 5_000_000
 # The seeds from here on need the autoscaler while a node is lost.
 GROWTH_SEED_MIN: Final = 6_000_000
+# The seeds from here on repeat a run of an earlier family, in which Kubernetes notices each lost machine.
+NOT_READY_SEED_MIN: Final = 7_000_000
+EVICTION_SHARE: Final = 0.3
 PLAIN_SHARE: Final = 0.7  # Such a story gets no optional arguments.
 STORY_SHARE: Final = 0.6
 SCALE_ALL_SHARE: Final = 0.6  # Otherwise one site scales alone.
@@ -148,6 +151,8 @@ class Outcome:
 def draw(seed: int) -> list[Step]:
     """Return the steps of a seed. The first one is `cluster`."""
     random = Random(f"life {seed}")
+    if seed >= NOT_READY_SEED_MIN:
+        return _draw_not_ready(random)
     if seed >= GROWTH_SEED_MIN:
         return _draw_stories(random, draw_growing_layout(random, seed), GROWTH_STORIES)
     if seed >= REINSTALL_SEED_MIN:
@@ -186,6 +191,21 @@ def draw(seed: int) -> list[Step]:
         if wait_ms := _vary(random, random.choice(waits_ms)):
             steps.append(Step("wait", {"for": wait_ms}))
             waited_ms += wait_ms
+    return steps
+
+
+def _draw_not_ready(random: Random) -> list[Step]:
+    """Draw a run with a power failure, and mark the Nodes after each wait that follows one."""
+    first, drawn = random.randrange(0, NOT_READY_SEED_MIN, RESHARDING_SEED_MIN), list[Step]()
+    while all(one.name != "power-off" for one in drawn):
+        drawn = draw(first + random.randrange(RESHARDING_SEED_MIN))
+    steps = drawn[:1]
+    for before, step in pairwise(drawn):
+        steps.append(step)
+        if before.name == "power-off" and step.name == "wait":
+            site = {"in": before.word("in")} if before.word("in") else {}
+            eviction = {"evict": "yes"} if random.random() < EVICTION_SHARE else {}
+            steps += [Step("mark-not-ready", site | eviction), Step("wait", {"for": _vary(random, 3_000)})]
     return steps
 
 

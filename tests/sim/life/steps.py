@@ -31,6 +31,7 @@ from tests.sim.life.layout import AMPLE_MEMORY, AMPLE_SIZE, TINY_MEMORY, TINY_SI
 from tests.sim.life.life import Life
 from tests.sim.life.model import SHAPES
 from tests.sim.life.namespace import STORE
+from tests.sim.life.not_ready import mark_not_ready
 from tests.sim.life.scattered import KEYS
 from tests.sim.life.script import Step
 from tests.sim.machines import CONTROL_PLANE
@@ -544,6 +545,7 @@ KINDS: Final[dict[str, Kind]] = {
     ),
     "await-scale-in": _change(changes.await_scale_in, {}, _is_autoscaled),
     "await-growth": _change(changes.await_growth, {}, _is_autoscaled),
+    "mark-not-ready": Kind(mark_not_ready, weight=0, is_fault=False),
     "await": Kind(changes.await_verdict, weight=0, is_fault=False),
     "workload": Kind(workload, weight=0, is_fault=False),
     "wait": Kind(wait, weight=0, is_fault=False),

@@ -149,7 +149,7 @@ def create_missing_pods(
     present = [
         one
         for one in shard.servers
-        if (one.is_staying and not _is_cut_off(view, one)) or _will_free_volume(one, now_s)
+        if (not _is_cut_off(view, one) if one.is_staying else _will_free_volume(one, now_s))
     ]
     missing = members_wanted(spec, view, shard) - len(present) if draft.can_create_pods else 0
     missing -= sum(bool(pod.claim) for pod in shard.foreign_pods if shard.master is None)

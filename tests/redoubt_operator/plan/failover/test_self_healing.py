@@ -460,8 +460,9 @@ def test_a_node_out_of_service_counts_as_dead():
     assert [one.target.pod for one in kinds(look(world), ForceFailover, AssignMaster)] == ["demo-0-1"]
 
 
-def test_a_member_on_a_node_that_is_not_ready_is_added_to_and_not_deleted():
-    world = running()
+@pytest.mark.parametrize("spec", [{}, {"storage": {"size": "1Gi"}}])
+def test_a_member_on_a_node_that_is_not_ready_is_added_to_and_not_deleted(spec):
+    world = running(spec)
     host = world.hosts["demo-0-1"]
     host.is_silent = True
     assert kinds(look(world), CreatePod, DeletePod) == []
