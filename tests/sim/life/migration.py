@@ -36,6 +36,7 @@ from tests.sim.job_pods import local_arguments, note_exit
 from tests.sim.life.audit import Audit
 from tests.sim.life.clients import PAUSE_MS, Clients
 from tests.sim.life.logs import log
+from tests.sim.life.disturbances import Effect
 from tests.sim.life.model import Journal
 from tests.sim.life.script import Violation
 from tests.sim.machines import CONTROL_PLANE
@@ -202,9 +203,15 @@ class Migration:
         self._done_ms, self.clients.is_held = self.world.now_ms, False
         self.clients.active_since_ms = self.world.now_ms
         # The migration has restored what the target lost before, but the status keeps its report.
-        self.audit.is_loss_accepted |= self.cluster.holds("DataLost")
+        self.audit.is_loss_accepted |= self.cluster.holds("DataLost") or self._is_report_delayed()
         if not self._was_whole and (journal := self._lacking_journal()):
             raise Violation("migration", f"{claim}, but the target lacks writes of {journal.key!r}")
+
+    def _is_report_delayed(self) -> bool:
+        """Return whether a member of the target has crashed, and the operator cannot write the status."""
+        disturbances = self.audit.disturbances
+        has_crash = any(one.effect is Effect.PROCESS for one in disturbances.unsettled())
+        return has_crash and not disturbances.is_operator_working()
 
     def _compare_at_exit(self, _: World) -> None:
         """A fault can stop the target between the tool's exit and the next poll."""
