@@ -179,6 +179,13 @@ class Kubernetes:
         (self.pinned or {}).pop(name, None)
         self.world.discard(disk)
 
+    def given_up(self) -> list[str]:
+        """Return the uids of the retired claims whose node is shut down for good."""
+        claims = (
+            self.volumes[one][0] for one, node in (self.pinned or {}).items() if node in self.off_for_good
+        )
+        return [one.uid for one in claims if one.is_retired]
+
     def stranded(self) -> dict[str, str]:
         """Return the lost node of each local volume, by claim uid."""
         return {

@@ -209,7 +209,7 @@ class Audit:
     def _loadable_files(self) -> list[bytes]:
         """Return the files from which a member could still start. A running server overwrites its own."""
         kubernetes = self.cluster.kubernetes
-        stranded = kubernetes.stranded()
+        stranded = {*kubernetes.stranded(), *kubernetes.given_up()}
         running = [one.disk for one in self.world.hosts.values() if one.node is not None]
         running += [disk for claim, disk in kubernetes.volumes.values() if claim.uid in stranded]
         if self.cluster.layout.persistence == "none":  # A scale-in then owes the moved keys no file.

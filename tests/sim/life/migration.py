@@ -35,8 +35,8 @@ from testbed.simulator.world import CLIENT_PORT, NotInTime, World
 from tests.sim.job_pods import local_arguments, note_exit
 from tests.sim.life.audit import Audit
 from tests.sim.life.clients import PAUSE_MS, Clients
-from tests.sim.life.logs import log
 from tests.sim.life.disturbances import Effect
+from tests.sim.life.logs import log
 from tests.sim.life.model import Journal
 from tests.sim.life.script import Violation
 from tests.sim.machines import CONTROL_PLANE
