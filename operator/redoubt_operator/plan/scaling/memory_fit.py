@@ -108,7 +108,7 @@ def _objection(spec: ClusterSpec, view: ClusterView, fields: str) -> Blocker | N
         if needed_bytes > room_bytes:
             blocker = _too_small(spec, shard, fields, needed_bytes)
             return replace(blocker, needs_action=not _is_spreading(spec, view, len(shards)))
-        if shard.index not in sizes and not _lacks_capacity(view, shard):
+        if not _is_size_known(shard) and not _lacks_capacity(view, shard):
             evidence = f"The change of {fields} waits until shard {shard.index} reports the size of its data."
             hint = "The operator checks the change when a member of the shard has loaded its data."
             return Blocker(BlockerReason.MEMORY_TOO_SMALL, evidence, hint)
@@ -141,13 +141,24 @@ def _is_shrinking(shard: Shard, size_bytes: int, room_bytes: float) -> bool:
 def _loaded(shard: Shard) -> list[Server]:
     """Return the members that show the size of the data. A restarted master may wait for another shard."""
     current = [one for one in shard.servers if one.is_serving_master or one.is_synced_replica]
-    return current or [one for one in shard.servers if shard.is_complete and one.data_version is not None]
+    return current or [one for one in shard.servers if one.data_version is not None]
+
+
+def _is_size_known(shard: Shard) -> bool:
+    """Without a current member, a copy that has not been seen may be larger than the loaded ones."""
+    return any(shard.is_complete or one.is_serving_master or one.is_synced_replica for one in _loaded(shard))
 
 
 def _lacks_capacity(view: ClusterView, shard: Shard) -> bool:
-    """Return whether the previous limit may be the reason why no member runs."""
-    is_refused = any(one.shard == shard.index for one in view.seen.api_refusals)
-    return is_refused or any(one.pod.unschedulable for one in shard.servers)
+    """Return whether only a lower limit can let another member show the size of the data.
+
+    An accepted reduction is never checked again, so the members that have a node report their sizes first.
+    """
+    scheduled = (one for one in shard.staying if not one.pod.unschedulable)
+    if any(one.status is None or one.status.loading for one in scheduled):
+        return False
+    refusals = [one.text for one in view.seen.api_refusals if one.shard == shard.index]
+    return any("memory" in text for text in (*refusals, *(one.pod.unschedulable for one in shard.servers)))
 
 
 def _too_small(spec: ClusterSpec, shard: Shard, fields: str, needed_bytes: int) -> Blocker:

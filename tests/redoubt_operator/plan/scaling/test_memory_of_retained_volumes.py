@@ -86,3 +86,32 @@ def test_volumes_without_a_readable_record_start_with_the_spec(record):
     world.volumes = {name: (replace(one, memory=record), disk) for name, (one, disk) in world.volumes.items()}
     world.recreate(**memory(192))
     assert (world.current_limits_mib(), world.condition("Ready")) == ({192}, "True")
+
+
+PINNED = "0/3 nodes are available: 3 node(s) didn't match PersistentVolume's node affinity."
+NO_ROOM = "0/3 nodes are available: 3 Insufficient memory."
+
+
+@pytest.mark.parametrize(
+    ("message", "stuck", "shard_mib", "limit_mib"),
+    [
+        (PINNED, {0}, 143, 512),
+        (PINNED, {0, 1}, 143, 512),
+        (NO_ROOM, {0}, 143, 512),
+        (NO_ROOM, {0}, 20, 192),
+        (NO_ROOM, {0, 1}, 20, 192),
+    ],
+)
+def test_an_unschedulable_pod_gets_less_memory_only_if_that_helps_and_the_loaded_copies_fit(
+    message, stuck, shard_mib, limit_mib
+):
+    world = Retained(1, shard_mib)
+    schedule, claims = world._scheduled, [one for at, one in enumerate(sorted(world.volumes)) if at in stuck]
+
+    def schedule_unless_stuck(pod):
+        has_room = message == NO_ROOM and pod.memory_limit_bytes < 512 * MIB
+        return schedule(pod) if has_room or pod.claim not in claims else replace(pod, unschedulable=message)
+
+    world._scheduled = schedule_unless_stuck
+    world.recreate(**memory(192))
+    assert (min(world.limits_mib), "MemoryTooSmall" in blockers(world)) == (limit_mib, limit_mib == 512)
