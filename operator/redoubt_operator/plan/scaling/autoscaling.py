@@ -9,7 +9,7 @@ limit, autoscaling restarts from the new size. A new shard count alone keeps the
 
 A blocked resharding or a lost node may never settle, while the data keeps growing. The cluster then still
 grows, from the number of shards that it really uses, but never shrinks. Only the autoscaler can withdraw a
-scale-in that it has requested.
+scale-in that it has requested. A cluster also never shrinks before its restore or migration has finished.
 """
 
 from collections.abc import Mapping
@@ -23,6 +23,7 @@ from redoubt_operator.model.observation import Observation, Unknown
 from redoubt_operator.model.slot_migrations import REBALANCE_PENDING
 from redoubt_operator.model.timestamps import rfc3339, seconds
 from redoubt_operator.plan.core.cache_curve import cache_curve
+from redoubt_operator.plan.core.completeness import data_gaps, is_bootstrapping
 from redoubt_operator.plan.core.conditions import previous_condition
 from redoubt_operator.plan.core.draft import SOON_S, Draft
 from redoubt_operator.plan.core.view import ClusterView, Shard
@@ -139,10 +140,10 @@ def autoscale(asked: ClusterSpec, view: ClusterView, draft: Draft, now_s: float)
         if withdrawal := withdrawing_step(requested, len(view.shards)):
             _apply(requested, withdrawal, draft)
             return
-    is_blocked = _is_resharding_blocked(draft)
+    is_blocked = _is_resharding_blocked(view, draft)
     actual = replace(size, shards=len(loaded_shards(view))) if is_blocked else size
     target = _target(asked, scaling, actual, view)
-    is_hindered = is_blocked or any(_has_lost_member(view, shard) for shard in view.shards)
+    is_hindered = is_blocked or _has_lost_members(view)
     now = Situation(asked, scaling, actual, load, target, row, now_s, is_hindered)
     # A cache evicts at the start of a scale-down, so the undoing does not wait for the rolling update.
     step = undoing_step(now) if load.rates_since_s >= changed_s else None
@@ -151,7 +152,7 @@ def autoscale(asked: ClusterSpec, view: ClusterView, draft: Draft, now_s: float)
         if not is_settled or _has_stale_scrape(asked, size, view, draft):
             return
         has_rates = not changed_s or load.rates_since_s >= max(changed_s, _settled_s(view))
-        step = _next_step(now, draft, has_rates=has_rates)
+        step = _next_step(now, view, draft, has_rates=has_rates)
     if scaling.mode is ScalingMode.RECOMMEND:
         _recommend(now, step)
     elif step is not None and not (step.trigger is Trigger.SURPLUS and view.is_window_closed):
@@ -160,7 +161,7 @@ def autoscale(asked: ClusterSpec, view: ClusterView, draft: Draft, now_s: float)
             row["shards"] = size.shards  # More memory may let a blocked scale-in proceed.
 
 
-def _next_step(now: Situation, draft: Draft, *, has_rates: bool) -> Step | None:
+def _next_step(now: Situation, view: ClusterView, draft: Draft, *, has_rates: bool) -> Step | None:
     if has_rates:
         confirm_step(now)
     growth = scale_up(now, has_rates=has_rates)
@@ -172,7 +173,7 @@ def _next_step(now: Situation, draft: Draft, *, has_rates: bool) -> Step | None:
     if growth.rebalance:
         now.row.update({REBALANCE_PENDING: True, "rebalancedAt": rfc3339(now.now_s)})
         _announce(now, f"Rebalancing the slots, because other shards have room. {growth.rebalance}", draft)
-    if growth.step is not None or growth.rebalance:
+    if growth.step is not None or growth.rebalance or is_bootstrapping(data_gaps(now.spec, view.seen.status)):
         end_window(now.row)
         return growth.step
     return scale_down(now) if has_rates and not now.is_hindered else None
@@ -248,8 +249,11 @@ def _current_size(spec: ClusterSpec, row: Mapping[str, Any]) -> Size:
     return asked if scaling.mode is ScalingMode.RECOMMEND else within_bounds(scaling, size)
 
 
-def _is_resharding_blocked(draft: Draft) -> bool:
-    return any(one.reason in RESHARDING_BLOCKERS for one in draft.blockers)
+def _is_resharding_blocked(view: ClusterView, draft: Draft) -> bool:
+    """A planned migration usually waits for seconds, but a lost member may never return."""
+    reasons = {one.reason for one in draft.blockers}
+    is_waiting_for_node = BlockerReason.MOVE_WAITS in reasons and _has_lost_members(view)
+    return is_waiting_for_node or not reasons.isdisjoint(RESHARDING_BLOCKERS)
 
 
 def _is_settled(spec: ClusterSpec, size: Size, view: ClusterView, draft: Draft) -> bool:
@@ -258,7 +262,7 @@ def _is_settled(spec: ClusterSpec, size: Size, view: ClusterView, draft: Draft) 
     is_resharded = is_resharded and not any(shard.is_empty for shard in view.shards)
     return (
         not draft.busy
-        and (is_resharded or _is_resharding_blocked(draft))
+        and (is_resharded or _is_resharding_blocked(view, draft))
         and all(_is_shard_settled(spec, view, shard) for shard in loaded_shards(view))
     )
 
@@ -274,6 +278,10 @@ def _is_shard_settled(spec: ClusterSpec, view: ClusterView, shard: Shard) -> boo
         and (is_whole or _has_lost_member(view, shard))
         and all(one.pod.revision == view.revision or one.pod.name in view.pods_deferred for one in staying)
     )
+
+
+def _has_lost_members(view: ClusterView) -> bool:
+    return any(_has_lost_member(view, shard) for shard in view.shards)
 
 
 def _has_lost_member(view: ClusterView, shard: Shard) -> bool:
@@ -293,7 +301,7 @@ def _is_updated(spec: ClusterSpec, view: ClusterView) -> bool:
 def _has_stale_scrape(spec: ClusterSpec, size: Size, view: ClusterView, draft: Draft) -> bool:
     """Return whether a scrape predates the end of the last change. Its load would cause a second scale-up."""
     reconciling = previous_condition(view.seen, Reconciling.name)
-    if reconciling.get("reason") in RESHARDING_REASONS and not _is_resharding_blocked(draft):
+    if reconciling.get("reason") in RESHARDING_REASONS and not _is_resharding_blocked(view, draft):
         return True
     settled_s = _settled_s(view)
     has_grown = size.memory_bytes > _spec_size(spec).memory_bytes

@@ -3,7 +3,8 @@
 1. Verify with a complete view that the shard is empty. Its members must report no slots and no keys, and
    every server of the other shards must agree that the shard owns no slots.
 2. Record the state Leaving in the status. The removal then completes even if the spec is reverted, because a
-   forgotten node cannot rejoin for a minute.
+   forgotten node cannot rejoin for a minute. Only a lost node ends the removal of a shard that is wanted
+   again. The removal would wait for that node, and no new shard could take the index.
 3. Send CLUSTER FORGET to all other members.
 4. Delete the Pods.
 5. Delete the volumes with `storage.reclaim: Delete`. Otherwise label and retain the volumes.
@@ -28,10 +29,13 @@ def remove_empty_shards(spec: ClusterSpec, view: ClusterView, draft: Draft) -> N
     """Take the next removal step for every empty, unwanted shard. Call this after `reshard`."""
     journal = draft.journal
     is_settled = journal is not None and journal.target_shards == spec.shards and not journal.moves
+    has_lost_node = any(map(view.is_on_unreachable_node, view.servers))
     for shard in view.shards:
         if not shard.is_empty or not (shard.servers or shard.claims):
             continue
-        if shard.is_being_removed:
+        if shard.is_being_removed and not shard.is_leaving and has_lost_node:
+            draft.requeue(SOON_S)
+        elif shard.is_being_removed:
             draft.removing.add(shard.index)
             _remove(spec, view, shard, draft)
         elif shard.is_leaving and is_settled and view.journal == journal:

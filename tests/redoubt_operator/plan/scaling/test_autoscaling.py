@@ -296,3 +296,15 @@ def test_only_scaling_down_waits_for_the_maintenance_window() -> None:
     world.annotate(**{"maintenance-until": "2100-01-01T00:00:00Z"})
     live(world, 60, 10)
     assert size(world) == (2, "256Mi")
+
+
+@pytest.mark.parametrize(("is_complete", "memory"), [(False, "384Mi"), (True, "256Mi")])
+def test_a_cluster_shrinks_only_after_its_restore_has_finished(is_complete: bool, memory: str) -> None:
+    limits = {"resources": {"limits": {"memory": "384Mi"}}}
+    bootstrap = {"replicaOf": {"addresses": ["old:6379"]}}
+    world = World({"shards": 2, **limits, "bootstrap": bootstrap, "autoscaling": {**MEMORY, "calmFor": "1m"}})
+    live(world, 200, 2)
+    if is_complete:
+        world.status["restore"] = {**world.status["restore"], "phase": "Complete"}
+    live(world, 400, 2)
+    assert size(world) == (2, memory)

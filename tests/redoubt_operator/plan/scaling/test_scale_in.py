@@ -56,6 +56,26 @@ def test_lesson_04_it_is_forgotten_by_all_before_a_pod_goes():
     assert max(told) < min(gone)
 
 
+@pytest.mark.parametrize(("is_node_ready", "shards"), [(True, 3), (False, 2), (False, 3)])
+def test_a_removal_ends_only_if_the_shard_is_wanted_again_and_a_node_is_lost(is_node_ready, shards):
+    world = running({"shards": 3})
+    world.edit(shards=2)
+    until(world, lambda: world.status["shards"][2].get("state") == "Leaving")
+    host = world.hosts["demo-0-1"]
+    host.is_silent = True
+    world.nodes[host.pod.node] = replace(world.nodes[host.pod.node], is_ready=is_node_ready)
+    world.edit(shards=shards)
+    for _ in range(40):
+        world.reconcile()
+        world.step()
+    is_ended = shards == 3 and not is_node_ready
+    assert (world.status["shards"][2].get("state") != "Leaving", slots_of(world)[2] > 0) == (
+        is_ended,
+        is_ended,
+    )
+    assert keys_of(world) == 300
+
+
 def test_lesson_05_scale_in_without_headroom_is_refused_with_numbers():
     world = running({"shards": 4})
     world.key_bytes = 5 * 2**20  # 100 keys a shard, 138 MiB for each by its limit
