@@ -17,12 +17,13 @@ from testbed.simulator.timed import POINTS
 from tests.marks import SLOW_MODULE
 from tests.sim.life import runs
 from tests.sim.life.audit import tokens_in
-from tests.sim.life.broken_rules import ALL_RULES, ROOT, BrokenRule
+from tests.sim.life.broken_rules import ROOT
 from tests.sim.life.clients import Clients
 from tests.sim.life.cluster import Cluster
 from tests.sim.life.layout import Layout, layout_of
 from tests.sim.life.life import Life
 from tests.sim.life.model import SHAPES, Journal, Write
+from tests.sim.life.rules_to_break import ALL_RULES, BrokenRule
 from tests.sim.life.runs import (
     CHANGE_SEED_MIN,
     FAULTS_MAX,
@@ -31,6 +32,7 @@ from tests.sim.life.runs import (
     REINSTALL_SEED_MIN,
     RESHARDING_FAULTS,
     RESHARDING_SEED_MIN,
+    SHRINKING_SEED_MIN,
     SITE_SEED_MIN,
     WIDE_SEED_MIN,
     Outcome,
@@ -49,7 +51,7 @@ PAIR = Layout(topology="Replicated", shards=1)
 LONG_RUN = range(3_000)
 WIDE_SAMPLE = [WIDE_SEED_MIN + one for one in (15, 113, 148, 241, 316, 461, 492, 514)]
 REINSTALL_SAMPLE = [REINSTALL_SEED_MIN + one for one in (12, 19, 25)]
-LOST_NODE_SAMPLE = [GROWTH_SEED_MIN, NOT_READY_SEED_MIN + 2]
+LOST_NODE_SAMPLE = [GROWTH_SEED_MIN, NOT_READY_SEED_MIN + 221, NOT_READY_SEED_MIN + 279]
 
 
 @pytest.mark.parametrize("seed", [*range(1, 5), *(RESHARDING_SEED_MIN + one for one in (2, 8, 13))])
@@ -74,6 +76,11 @@ def test_a_life_with_pauses_lost_job_pods_and_recreations_passes_all_checks(seed
 
 @pytest.mark.parametrize("seed", LOST_NODE_SAMPLE)
 def test_a_life_whose_data_grows_while_a_node_is_lost_passes_all_checks(seed: int) -> None:
+    assert play(draw(seed)).violation is None
+
+
+@pytest.mark.parametrize("seed", [SHRINKING_SEED_MIN + one for one in (14, 26)])
+def test_a_life_that_is_to_shrink_before_its_data_is_known_passes_all_checks(seed: int) -> None:
     assert play(draw(seed)).violation is None
 
 

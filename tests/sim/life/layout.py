@@ -318,6 +318,23 @@ def draw_growing_layout(random: Random, seed: int) -> Layout:
     )
 
 
+def draw_shrinking_layout(random: Random, seed: int) -> Layout:
+    """Draw a cluster on local volumes that evicts keys when it is full, or an autoscaled migration target."""
+    common = Layout(dataset="tiny", resharding="on", changes="on", seed=seed)
+    if random.random() < 0.3:
+        return replace(common, shards=2, autoscaling=random.choice(("shards", "both")), source=1)
+    return replace(
+        common,
+        shards=random.choice((1, 1, 2)),
+        volumes="local",
+        persistence=random.choice(("rdb", "aof", "aof")),
+        dataset="ordinary",
+        copies="on",
+        reclaim="Retain",
+        policy="volatile-lru",
+    )
+
+
 def draw_site_layout(random: Random, seed: int) -> Layout:
     """Draw a primary site that survives most faults by itself, and a standby that may have fewer shards."""
     shards = random.choice((1, 2, 2, 3))

@@ -183,7 +183,13 @@ class Migration:
                 self._start_over()
         if self.cluster.holds("Ready"):
             self._check_cutover("the cluster is Ready")
+        self._check_size()
         self._follow_hint()
+
+    def _check_size(self) -> None:
+        last_step = self.cluster.kubernetes.status.get("autoscaling", {}).get("lastStep", {})
+        if last_step.get("trigger") == "Surplus" and not self.is_done:
+            raise Violation("autoscaling", "the autoscaler shrinks the target of an unfinished migration")
 
     def _start_over(self) -> None:
         """Two changes erase a replication ID, so the tool takes deleted keys for a loss of the source."""

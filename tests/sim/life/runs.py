@@ -33,6 +33,7 @@ from tests.sim.life.layout import (
     draw_migrating_layout,
     draw_reinstalled_layout,
     draw_resharding_layout,
+    draw_shrinking_layout,
     draw_site_layout,
     draw_synchronous_layout,
     layout_of,
@@ -41,7 +42,14 @@ from tests.sim.life.life import Life
 from tests.sim.life.logs import log, printed_log
 from tests.sim.life.script import DURATIONS, Step, Violation, parse_step
 from tests.sim.life.steps import KINDS, SHARED, perform
-from tests.sim.life.stories import GROWTH_STORIES, LOWERED_STORIES, REINSTALL_STORIES, STORIES
+from tests.sim.life.stories import (
+    GROWTH_STORIES,
+    LOWERED_STORIES,
+    MIGRATING_STORIES,
+    REINSTALL_STORIES,
+    STORIES,
+    STRANDED_STORIES,
+)
 from tests.sim.life.volumes import SizedWorld
 
 STEPS_MAX: Final = 12
@@ -93,6 +101,8 @@ GROWTH_SEED_MIN: Final = 6_000_000
 # The seeds from here on repeat a run of an earlier family, in which Kubernetes notices each lost machine.
 NOT_READY_SEED_MIN: Final = 7_000_000
 EVICTION_SHARE: Final = 0.3
+# The seeds from here on shrink while a volume is stranded or a migration runs.
+SHRINKING_SEED_MIN: Final = 8_000_000
 PLAIN_SHARE: Final = 0.7  # Such a story gets no optional arguments.
 STORY_SHARE: Final = 0.6
 SCALE_ALL_SHARE: Final = 0.6  # Otherwise one site scales alone.
@@ -151,6 +161,9 @@ class Outcome:
 def draw(seed: int) -> list[Step]:
     """Return the steps of a seed. The first one is `cluster`."""
     random = Random(f"life {seed}")
+    if seed >= SHRINKING_SEED_MIN:
+        layout = draw_shrinking_layout(random, seed)
+        return _draw_stories(random, layout, MIGRATING_STORIES if layout.source else STRANDED_STORIES)
     if seed >= NOT_READY_SEED_MIN:
         return _draw_not_ready(random)
     if seed >= GROWTH_SEED_MIN:

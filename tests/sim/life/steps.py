@@ -46,7 +46,7 @@ WAKE_POLL_MS: Final = 100
 SWITCH_WAIT_MS: Final = 6_000
 # The operator has scraped every member and has acted within this time.
 SCRAPE_MS: Final = 11_000
-NEED_OPEN_CLUSTER: Final = ("keys", "slow-write", "slow-command", "recreate", "await")
+NEED_OPEN_CLUSTER: Final = ("keys", "fill", "slow-write", "slow-command", "recreate", "await")
 # These steps can destroy a copy without the exit of a process.
 DESTRUCTIVE: Final = (
     *("power-off", "black-out", "lose-node", "shut-down-node"),
@@ -346,6 +346,10 @@ def _has_own_size(layout: Layout) -> bool:
     return layout.may_change and layout.autoscaling == "off" and layout.copies == "off" and not layout.source
 
 
+def _may_resize(layout: Layout) -> bool:
+    return _has_own_size(layout) or (layout.copies == "on" and layout.policy != "")
+
+
 def _has_source(layout: Layout) -> bool:
     return layout.source > 0
 
@@ -492,7 +496,7 @@ KINDS: Final[dict[str, Kind]] = {
     "set-topology": _change(changes.edit, {"topology": ("Cluster", "Replicated")}, _may_weaken),
     "set-durability": _change(changes.edit, {"durability": DURABILITIES}, _may_weaken),
     "set-replicas": _change(changes.edit, {"replicas": (0, 1, 1, 2)}, _may_lose_replicas),
-    "set-memory": _change(changes.edit, {"memory": (TINY_MEMORY, "128Mi", "512Mi", "none")}, _has_own_size),
+    "set-memory": _change(changes.edit, {"memory": (TINY_MEMORY, "128Mi", "512Mi", "none")}, _may_resize),
     "restart": _change(changes.restart, {}),
     "revert": _change(changes.revert, {}),
     "recreate": _change(changes.recreate, RECREATIONS, _may_weaken),

@@ -75,6 +75,13 @@ GROWTH_STORIES: Final = (
     f"calm-down for=9s then=0, await-scale-in then=0, power-off then=8s, {GROWTH}",
     f"scale then=300ms, power-off then=8s, {GROWTH}",
 )
+# A cluster is to shrink while nobody can know the size of its data.
+STRANDED: Final = "kill on=replica for=3s then=0, lose-node on=master then=2s"
+STRANDED_STORIES: Final = (
+    f"{STRANDED}, set-memory memory={TINY_MEMORY} then=40s, kill on=master",
+    f"lose-node, hibernate for=2s then=1s, set-memory memory={TINY_MEMORY} then=20s, kill on=master",
+)
+MIGRATING_STORIES: Final = ("calm-down for=9s then=10s", "cut-source then=0, calm-down for=9s then=10s")
 # For the layouts with `reinstalls=on`. A person deletes only a cluster that has recovered from all faults.
 CALM: Final = "repair then=8s"
 OWNED: Final = f"{CALM}, set-reclaim reclaim=Delete then=2s"
