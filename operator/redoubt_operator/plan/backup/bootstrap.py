@@ -12,6 +12,7 @@ from typing import Any, Final
 
 from redoubt_operator.model.actions import CreatePod, DeletePod
 from redoubt_operator.model.blockers import BlockerReason
+from redoubt_operator.model.file_actions import SaveSnapshot
 from redoubt_operator.model.names import restore_pod_name
 from redoubt_operator.model.observation import JobPod, Observation, Unknown
 from redoubt_operator.plan.backup.lost_result import (
@@ -30,7 +31,7 @@ from redoubt_operator.plan.backup.volume_adoption import (
 )
 from redoubt_operator.plan.core.completeness import data_gaps, is_bootstrapping
 from redoubt_operator.plan.core.conditions import FOLLOWING, RESTORING_S, slots_covered
-from redoubt_operator.plan.core.draft import WAITING_S, Blocker, Draft
+from redoubt_operator.plan.core.draft import WAITING_S, Blocker, Draft, target
 from redoubt_operator.plan.core.jobs import (
     ATTEMPTS_MAX,
     EXIT_TEMPFAIL,
@@ -51,6 +52,7 @@ from redoubt_operator.plan.sites.group import is_standby
 from redoubt_operator.resource.auth import DefaultUser
 from redoubt_operator.resource.backup import Bootstrap
 from redoubt_operator.resource.spec import ClusterSpec
+from redoubt_operator.resource.storage import PersistenceMode
 
 CUTOVER_LAG_MS: Final = 2000
 """With at most this lag, a cutover pauses the writers only briefly."""
@@ -113,6 +115,8 @@ def reconcile_bootstrap(spec: ClusterSpec, view: ClusterView, draft: Draft, now_
         after = with_migration_evidence(spec, view, draft, after)
     if spec.bootstrap.backup and work is not None and after.phase is Phase.COMPLETE and not before.is_over:
         after = replace(after, message=restored_message(spec.bootstrap.backup, work.report))
+    if after.phase is Phase.COMPLETE and not before.is_over:
+        _save_on_replicas(spec, view, draft)
     draft.restore = after
     meta = seen.meta
     if pod_action is PodAction.CREATE:
@@ -143,6 +147,16 @@ def reconcile_bootstrap(spec: ClusterSpec, view: ClusterView, draft: Draft, now_
     elif not after.is_over:
         _report_stuck_pod(work, draft, now_s)
         draft.requeue(RESTORING_S)
+
+
+def _save_on_replicas(spec: ClusterSpec, view: ClusterView, draft: Draft) -> None:
+    """The tool saves only on the masters, and a replica's next save point may be an hour away."""
+    if spec.storage is None or spec.persistence_mode is not PersistenceMode.RDB:
+        return
+    for one in (one for shard in view.shards for one in shard.healthy_replicas):
+        if one.status is not None and one.status.saves >= 0:
+            because = f"Saving a snapshot of the bootstrapped data on Pod {one.pod.name}."
+            draft.do(SaveSnapshot(target(one), because, one.shard), WAITING_S)
 
 
 def _report_stuck_pod(work: JobPod | None, draft: Draft, now_s: float) -> None:
