@@ -45,6 +45,7 @@ from redoubt_operator.plan.scaling.hot_slots import spread_hot_slots
 from redoubt_operator.plan.scaling.open_slots import open_slots
 from redoubt_operator.plan.scaling.slot_placement import moves_of, place_slots, slot_weights
 from redoubt_operator.plan.sites.group import is_standby, why_standbys_lack
+from redoubt_operator.resource.autoscaling import ScalingMode
 from redoubt_operator.resource.spec import ClusterSpec
 
 POLL_S: Final = 0.2  # A small migration takes a few tenths of a second.
@@ -218,7 +219,7 @@ def _start_moves(
             # The journal holds up a rolling update, which may be the remedy. A new plan follows the update.
             if is_needed and any(is_outdated(view, one) for one in (*source.staying, *sink.staying)):
                 continue
-            draft.block(_headroom_blocker(shortfall) if shortfall else _failure_blocker(move))
+            draft.block(_headroom_blocker(spec, shortfall) if shortfall else _failure_blocker(move))
         may_begin = (
             move.state is MigrationState.WAITING
             and (move.source, move.target) in written
@@ -311,12 +312,17 @@ def _unseen(view: ClusterView) -> tuple[str, ...]:
     return (*view.unseen, *(why for shard in view.shards for why in shard.missing_copies))
 
 
-def _headroom_blocker(shortfall: str) -> Blocker:
+def _headroom_blocker(spec: ClusterSpec, shortfall: str) -> Blocker:
+    scaling = spec.autoscaling
+    is_autoscaled = (
+        scaling is not None and scaling.memory is not None and scaling.mode is not ScalingMode.RECOMMEND
+    )
+    memory = "spec.autoscaling.memory.min" if is_autoscaled else "the memory limit in spec.resources"
     return Blocker(
         BlockerReason.NO_HEADROOM,
         shortfall,
-        "Delete keys, raise the memory limit in spec.resources or a volume's size in spec.storage, or keep "
-        "more shards in spec.shards. Several shards need the topology Cluster.",
+        f"Delete keys, raise {memory} or a volume's size in spec.storage, or keep more shards in "
+        "spec.shards. Several shards need the topology Cluster.",
     )
 
 
@@ -417,7 +423,7 @@ def _plan_moves(
             return journal  # The autoscaler adds shards instead.
         # A larger volume may end the shortfall. An expansion that fails has its own blocker.
         if not any(is_undersized(spec, view.shards[one.shard], one) for one in view.servers):
-            draft.block(_headroom_blocker(full))
+            draft.block(_headroom_blocker(spec, full))
         draft.requeue(UNHURRIED_S)
         return journal
     keys = {one.slot: one.keys for one in stats}

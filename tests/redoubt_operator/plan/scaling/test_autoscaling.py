@@ -95,6 +95,21 @@ def test_a_blocked_scale_in_gets_memory_for_new_data_and_proceeds_when_the_data_
     assert size(world)[0] == 1 and world.shard(1) == []
 
 
+@pytest.mark.parametrize("has_memory_bounds", [True, False])
+def test_the_field_that_the_hint_of_a_blocked_scale_in_names_releases_it(has_memory_bounds: bool) -> None:
+    shards = {"shards": {"min": 1, "max": 6}}
+    world = blocked_scale_in({**MEMORY, **shards} if has_memory_bounds else shards)
+    (hint,) = [one["hint"] for one in world.status["blockers"]]
+    if has_memory_bounds:
+        assert "raise spec.autoscaling.memory.min " in hint
+        world.edit(autoscaling={"memory": {"min": "512Mi", "max": "1Gi"}, **shards})
+    else:
+        assert "raise the memory limit in spec.resources " in hint
+        world.edit(resources={"limits": {"memory": "512Mi"}})
+    live(world, 900, 170)
+    assert world.shard(1) == [] and blockers(world) == {}
+
+
 def test_a_blocked_scale_in_grows_from_the_shards_that_exist() -> None:
     world = blocked_scale_in({"shards": {"min": 1, "max": 6}})
     live(world, 600, 250)
