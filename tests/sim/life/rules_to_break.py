@@ -528,8 +528,8 @@ SHRINKING_RULES: Final = (
     BrokenRule(
         "any-stuck-pod-permits-less-memory",
         PLAN + "scaling/memory_fit.py",
-        "not _lacks_capacity(view, shard):",
-        "not any(one.pod.unschedulable for one in shard.servers):",
+        "if not _is_size_known(shard) and",
+        "if not any(one.pod.unschedulable for one in shard.servers) and not _is_size_known(shard) and",
         seed=8_000_014,
     ),
 )

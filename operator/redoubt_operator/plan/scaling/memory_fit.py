@@ -36,6 +36,7 @@ from redoubt_operator.resource.maxmemory import (
     PROCESS_BYTES,
     memory_limit_bytes,
 )
+from redoubt_operator.resource.memory import EvictionPolicy
 from redoubt_operator.resource.raw_fields import changed_paths, field_name, with_field_of
 from redoubt_operator.resource.spec import ClusterSpec
 from redoubt_operator.resource.spec_in_effect import STATUS_FIELD, SpecOrigin, spec_text, stored_spec
@@ -108,11 +109,24 @@ def _objection(spec: ClusterSpec, view: ClusterView, fields: str) -> Blocker | N
         if needed_bytes > room_bytes:
             blocker = _too_small(spec, shard, fields, needed_bytes)
             return replace(blocker, needs_action=not _is_spreading(spec, view, len(shards)))
-        if not _is_size_known(shard) and not _lacks_capacity(view, shard):
-            evidence = f"The change of {fields} waits until shard {shard.index} reports the size of its data."
-            hint = "The operator checks the change when a member of the shard has loaded its data."
-            return Blocker(BlockerReason.MEMORY_TOO_SMALL, evidence, hint)
+        if not _is_size_known(shard) and (wait := _size_unknown(spec, view, shard, fields)):
+            return wait
     return None
+
+
+def _size_unknown(spec: ClusterSpec, view: ClusterView, shard: Shard, fields: str) -> Blocker | None:
+    """Permit an unchecked reduction only if it is the remedy, and a full member would keep its keys."""
+    evidence = f"The change of {fields} waits until shard {shard.index} reports the size of its data."
+    if not _lacks_capacity(view, shard):
+        hint = "The operator checks the change when a member of the shard has loaded its data."
+        return Blocker(BlockerReason.MEMORY_TOO_SMALL, evidence, hint)
+    if spec.memory.eviction_policy is EvictionPolicy.NOEVICTION:
+        return None
+    remedy = (
+        "Make room for the Pods, or permit the change without a check: set spec.memory.evictionPolicy to "
+        "noeviction until the data is known to fit."
+    )
+    return _refusal(evidence, remedy)
 
 
 def _is_adopting(view: ClusterView, shard: Shard) -> bool:

@@ -93,17 +93,18 @@ NO_ROOM = "0/3 nodes are available: 3 Insufficient memory."
 
 
 @pytest.mark.parametrize(
-    ("message", "stuck", "shard_mib", "limit_mib"),
+    ("message", "stuck", "shard_mib", "policy", "limit_mib"),
     [
-        (PINNED, {0}, 143, 512),
-        (PINNED, {0, 1}, 143, 512),
-        (NO_ROOM, {0}, 143, 512),
-        (NO_ROOM, {0}, 20, 192),
-        (NO_ROOM, {0, 1}, 20, 192),
+        (PINNED, {0}, 143, "noeviction", 512),
+        (PINNED, {0, 1}, 143, "noeviction", 512),
+        (NO_ROOM, {0}, 143, "noeviction", 512),
+        (NO_ROOM, {0}, 20, "noeviction", 192),
+        (NO_ROOM, {0, 1}, 20, "noeviction", 192),
+        (NO_ROOM, {0, 1}, 143, "volatile-lru", 512),
     ],
 )
-def test_an_unschedulable_pod_gets_less_memory_only_if_that_helps_and_the_loaded_copies_fit(
-    message, stuck, shard_mib, limit_mib
+def test_an_unschedulable_pod_gets_less_memory_only_if_that_helps_and_loses_no_keys(
+    message, stuck, shard_mib, policy, limit_mib
 ):
     world = Retained(1, shard_mib)
     schedule, claims = world._scheduled, [one for at, one in enumerate(sorted(world.volumes)) if at in stuck]
@@ -113,5 +114,5 @@ def test_an_unschedulable_pod_gets_less_memory_only_if_that_helps_and_the_loaded
         return schedule(pod) if has_room or pod.claim not in claims else replace(pod, unschedulable=message)
 
     world._scheduled = schedule_unless_stuck
-    world.recreate(**memory(192))
+    world.recreate(**memory(192), memory={"evictionPolicy": policy})
     assert (min(world.limits_mib), "MemoryTooSmall" in blockers(world)) == (limit_mib, limit_mib == 512)
