@@ -6,6 +6,7 @@ ConfigApplied condition names such a directive. A rejected value becomes a block
 and never reaches redis.conf.
 """
 
+import math
 from dataclasses import dataclass
 from typing import Final
 
@@ -18,7 +19,7 @@ from redoubt_operator.plan.config.container_limit import sized_for, with_sizes
 from redoubt_operator.plan.config.directive_values import is_applied, size_bytes
 from redoubt_operator.plan.config.ignored_directives import ignored_directive
 from redoubt_operator.plan.config.leaving_cache import leaving_maxmemory
-from redoubt_operator.plan.config.member_memory import data_bytes, exceeds_by_far
+from redoubt_operator.plan.config.member_memory import data_bytes, exceeds_by_far, room_bytes
 from redoubt_operator.plan.config.original_values import values_to_restore
 from redoubt_operator.plan.core.conditions import CACHE_POLICIES, age_s, previous_condition
 from redoubt_operator.plan.core.draft import WAITING_S, Blocker, Draft, target
@@ -91,10 +92,11 @@ def reconcile_live_config(
             and str(one) not in overdue_differences
             and server.is_staying
             and not _lacks_peer_hostnames(one, server)
+            and not _would_evict_early(spec, server, one)
             and ((one.directive, one.wanted),) not in answered
         )
-        if any(_lacks_peer_hostnames(one, server) for one in found):
-            draft.requeue(WAITING_S)  # Wait for gossip.
+        if any(_lacks_peer_hostnames(one, server) or _would_evict_early(spec, server, one) for one in found):
+            draft.requeue(WAITING_S)  # Wait for gossip, or for the memory.
         if settable:
             because = " ".join(str(one) for one in found)
             draft.requeue(WAITING_S)
@@ -190,6 +192,14 @@ def _lacks_peer_hostnames(one: Difference, server: Server) -> bool:
     nodes = [node for node in server.known_nodes if not node.is_failed and not node.is_handshaking]
     wants_hostnames = one.directive == directives.ENDPOINT_TYPE and one.wanted.lower() == "hostname"
     return wants_hostnames and not (nodes and all(node.host for node in nodes))
+
+
+def _would_evict_early(spec: ClusterSpec, server: Server, one: Difference) -> bool:
+    """Return whether a member would evict keys only because the memory in the spec has not reached it yet."""
+    if (one.directive, one.found) != ("maxmemory-policy", "noeviction") or isinstance(server.config, Unknown):
+        return False
+    current = size_bytes(server.config.get("maxmemory", "")) or math.inf
+    return current < min(data_bytes(server), room_bytes(spec, memory_limit_bytes(spec)))
 
 
 def _wanted(spec: ClusterSpec, view: ClusterView, server: Server) -> dict[str, str]:

@@ -68,6 +68,19 @@ def test_a_limit_that_the_data_fits_takes_effect(shard_mib, limit_mib):
     assert (world.current_limits_mib(), list(blockers(world))) == ({limit_mib}, [])
 
 
+@pytest.mark.parametrize(("limit_mib", "maxmemory_mib"), [(512, 200), (192, 0)])
+def test_a_policy_that_evicts_follows_the_memory_of_the_same_edit(limit_mib, maxmemory_mib):
+    world = Sized(1, 192, 143)
+    world.edit(**memory(limit_mib), memory={"evictionPolicy": "volatile-lru"})
+    for _ in range(80):
+        world.reconcile()
+        configs = [one.server.config for one in world.hosts.values() if one.server]
+        evicting = [int(one["maxmemory"]) for one in configs if one["maxmemory-policy"] == "volatile-lru"]
+        assert all(one > maxmemory_mib * MIB for one in evicting)
+        world.step()
+    assert len(evicting) == 2
+
+
 def test_a_cache_starts_with_its_new_limit():
     world = Retained(1, 143)
     world.recreate(**memory(192), memory={"evictionPolicy": "allkeys-lru"})
