@@ -51,7 +51,7 @@ PAIR = Layout(topology="Replicated", shards=1)
 LONG_RUN = range(3_000)
 WIDE_SAMPLE = [WIDE_SEED_MIN + one for one in (15, 113, 148, 241, 316, 461, 492, 514)]
 REINSTALL_SAMPLE = [REINSTALL_SEED_MIN + one for one in (12, 19, 25)]
-LOST_NODE_SAMPLE = [GROWTH_SEED_MIN, NOT_READY_SEED_MIN + 221, NOT_READY_SEED_MIN + 279]
+LOST_NODE_SAMPLE = [GROWTH_SEED_MIN, *(NOT_READY_SEED_MIN + one for one in (221, 279, 385_010))]
 
 
 @pytest.mark.parametrize("seed", [*range(1, 5), *(RESHARDING_SEED_MIN + one for one in (2, 8, 13))])

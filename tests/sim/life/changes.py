@@ -150,7 +150,8 @@ def await_growth(life: Life, step: Step) -> None:
     faults = [one for one in life.disturbances.unsettled() if one.effect is not Effect.PLANNED]
     is_one_machine = [(one.is_off, len(one.machines), one.ended_ms) for one in faults] == [(True, 1, NEVER)]
     is_plain = len(cluster.layouts) == 1 and cluster.replicas and cluster.layout.durability == "asynchronous"
-    if not (is_one_machine and is_plain):
+    has_quota = any(one.pods_max for one in life.disturbances.active())
+    if has_quota or not (is_one_machine and is_plain):
         return
     mark_not_ready(life, step)
     while faults[0].ended_ms == NEVER and (pressure := life.capacity.unanswered_pressure()):

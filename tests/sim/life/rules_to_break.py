@@ -496,8 +496,8 @@ GROWTH_RULES: Final = (
     BrokenRule(
         "a-lost-member-with-a-volume-still-counts",
         PLAN + "members/member_count.py",
-        "not _is_cut_off(view, one) if one.is_staying",
-        "one.pod.claim or not _is_cut_off(view, one) if one.is_staying",
+        "one not in cut_off if one.is_staying",
+        "one.pod.claim or one not in cut_off if one.is_staying",
         seed=6_000_000,
     ),
 )

@@ -146,10 +146,11 @@ def create_missing_pods(
     if spec.storage is None and shard.master is None and shard.unmounted:
         draft.block(_storage_missing(shard))
         return
+    cut_off = _cut_off(spec, view, shard)
     present = [
         one
         for one in shard.servers
-        if (not _is_cut_off(view, one) if one.is_staying else _will_free_volume(one, now_s))
+        if (one not in cut_off if one.is_staying else _will_free_volume(one, now_s))
     ]
     missing = members_wanted(spec, view, shard) - len(present) if draft.can_create_pods else 0
     missing -= sum(bool(pod.claim) for pod in shard.foreign_pods if shard.master is None)
@@ -316,9 +317,14 @@ def _delete_volumes(spec: ClusterSpec, shard: Shard, draft: Draft) -> None:
         draft.do(DeleteClaim(claim.name, claim.uid, claim.resource_version, because, shard.index), WAITING_S)
 
 
-def _is_cut_off(view: ClusterView, server: Server) -> bool:
-    """Return whether a running Pod and its node are unreachable. The shard then needs another member."""
-    return server.state is ServerState.UNREACHABLE and view.is_on_unreachable_node(server)
+def _cut_off(spec: ClusterSpec, view: ClusterView, shard: Shard) -> list[Server]:
+    """Return the members on unreachable nodes, for each of which the shard needs another member.
+
+    A Pod that tolerates every taint can land on such a node again, so only a few that never ran count.
+    """
+    lost = [one for one in shard.staying if view.is_on_unreachable_node(one)]
+    unstarted = [one for one in lost if one.state is ServerState.STARTING]
+    return [one for one in lost if one not in unstarted[spec.members_per_shard :]]
 
 
 def _will_free_volume(server: Server, now_s: float) -> bool:

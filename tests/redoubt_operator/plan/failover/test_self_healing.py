@@ -480,6 +480,25 @@ def test_a_member_on_a_node_that_is_not_ready_is_added_to_and_not_deleted(spec):
     assert len(world.shard(0)) == 2
 
 
+@pytest.mark.parametrize(("avoids_node", "started", "pods"), [(True, 2, 2), (False, 1, 4)])
+def test_a_pod_that_never_started_on_a_lost_node_gets_a_limited_number_of_replacements(
+    avoids_node, started, pods
+):
+    world = running({"shards": 1})
+    node, schedule = world.hosts["demo-0-1"].pod.node, world._scheduled
+    world.nodes[node] = replace(world.nodes[node], is_ready=False, is_cordoned=True)
+    world._scheduled = lambda pod: (
+        schedule(pod) if avoids_node and pod.name != "demo-0-1" else replace(pod, node=node)
+    )
+    world.delete("demo-0-1", is_forced=True)
+    for _ in range(20):
+        world.reconcile()
+        for host in world.hosts.values():
+            host.down_for = int(host.pod.node == node)
+        world.step()
+    assert (sum(one.server is not None for one in world.hosts.values()), len(world.hosts)) == (started, pods)
+
+
 def test_one_bad_shard_does_not_stop_the_others():
     world = running(elects=False)
     world.hosts["demo-0-0"].is_silent = world.hosts["demo-0-1"].is_silent = True
