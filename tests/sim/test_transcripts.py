@@ -37,3 +37,10 @@ def test_a_former_primary_reports_the_loss_in_a_shard_that_the_new_primary_never
     caplog.set_level("INFO", "life")
     play(steps_of((FOLDER / "regressions/lost_writes_are_only_in_an_added_shard.txt").read_text(), 0))
     assert "had writes that shard 1 no longer serves" in caplog.text
+
+
+def test_a_scale_out_that_ends_during_a_repair_is_not_called_ineffective(caplog) -> None:
+    caplog.set_level("INFO", "life")
+    play(steps_of((FOLDER / "regressions/resharding_ends_during_a_repair.txt").read_text(), 0))
+    assert "to 3 shards" in caplog.text
+    assert "AutoscalingIneffective" not in caplog.text

@@ -129,6 +129,9 @@ def autoscale(asked: ClusterSpec, view: ClusterView, draft: Draft, now_s: float)
         row.pop(PREVIOUS_MEMORY, None)
     row |= {"askedFor": str(_spec_size(asked)), **_status_fields(size)}
     draft.autoscaling = row
+    if "changedAt" in row and view.journal.moves and not (draft.journal or view.journal).moves:
+        # Reconciling may stay true for a repair, and then does not show that earlier scrapes are outdated.
+        row["changedAt"] = rfc3339(now_s + 1)  # The timestamp is rounded down.
     if _awaits_rebalance(row, view, draft, now_s):
         return
     changed_s = max(seconds(row.get(name)) or 0.0 for name in ("changedAt", "rebalancedAt"))
