@@ -31,6 +31,7 @@ from redoubt_operator.resource.spec import ClusterSpec
 
 TRIAL_S: Final = 5.0  # A value neither applied nor rejected by then is only printed differently.
 APPLY_TIMEOUT_S: Final = 60.0  # After this long, a value that still differs is not sent again.
+POLICY: Final = "maxmemory-policy"  # Exempt from that timeout, because the policy may wait for a resize.
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,7 +90,7 @@ def reconcile_live_config(
             (one.directive, one.wanted)
             for one in found
             if one.found is not None
-            and str(one) not in overdue_differences
+            and (str(one) not in overdue_differences or one.directive == POLICY)
             and server.is_staying
             and not _lacks_peer_hostnames(one, server)
             and not _would_evict_early(spec, server, one)
@@ -196,7 +197,7 @@ def _lacks_peer_hostnames(one: Difference, server: Server) -> bool:
 
 def _would_evict_early(spec: ClusterSpec, server: Server, one: Difference) -> bool:
     """Return whether a member would evict keys only because the memory in the spec has not reached it yet."""
-    if (one.directive, one.found) != ("maxmemory-policy", "noeviction") or isinstance(server.config, Unknown):
+    if (one.directive, one.found) != (POLICY, "noeviction") or isinstance(server.config, Unknown):
         return False
     current = size_bytes(server.config.get("maxmemory", "")) or math.inf
     return current < min(data_bytes(server), room_bytes(spec, memory_limit_bytes(spec)))

@@ -81,6 +81,19 @@ def test_a_policy_that_evicts_follows_the_memory_of_the_same_edit(limit_mib, max
     assert len(evicting) == 2
 
 
+def test_a_policy_that_has_waited_for_a_late_resize_is_still_applied():
+    world = Sized(1, 192, 143)
+    grant, world.sizes.grant = world.sizes.grant, lambda pod: pod
+    world.edit(**memory(512), memory={"evictionPolicy": "volatile-lru"})
+    for second in range(120):
+        if second == 90:
+            assert world.master(0).server.config["maxmemory-policy"] == "noeviction"
+            world.sizes.grant = grant
+        world.reconcile()
+        world.step()
+    assert {one.server.config["maxmemory-policy"] for one in world.hosts.values()} == {"volatile-lru"}
+
+
 def test_a_cache_starts_with_its_new_limit():
     world = Retained(1, 143)
     world.recreate(**memory(192), memory={"evictionPolicy": "allkeys-lru"})
