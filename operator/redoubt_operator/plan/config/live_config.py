@@ -7,7 +7,7 @@ and never reaches redis.conf.
 """
 
 import math
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
 from redoubt_operator.model.actions import SetConfig
@@ -31,7 +31,6 @@ from redoubt_operator.resource.spec import ClusterSpec
 
 TRIAL_S: Final = 5.0  # A value neither applied nor rejected by then is only printed differently.
 APPLY_TIMEOUT_S: Final = 60.0  # After this long, a value that still differs is not sent again.
-POLICY: Final = "maxmemory-policy"  # Exempt from that timeout, because the policy may wait for a resize.
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,9 +41,10 @@ class Difference:
     directive: str
     wanted: str
     found: str | None
+    awaits_memory: bool = False  # The text differs meanwhile, so the wait does not count as an attempt.
 
     def __str__(self) -> str:
-        found = f"reports {self.found!r}"
+        found = "needs its new memory first" if self.awaits_memory else f"reports {self.found!r}"
         if self.found is None:
             is_withheld = self.directive in WITHHELD
             found = "uses the value that managed mode requires" if is_withheld else "does not support it"
@@ -78,7 +78,7 @@ def reconcile_live_config(
         sized = sized_for(spec, server)
         wanted = _wanted(spec, view, server)
         found = [
-            one
+            replace(one, awaits_memory=True) if _would_evict_early(spec, server, one) else one
             for one in _differences(server, with_sizes(restored | wanted, sized))
             if one.directive in wanted or one.found is not None
             if not _must_keep_aof(view, server, one)
@@ -90,13 +90,13 @@ def reconcile_live_config(
             (one.directive, one.wanted)
             for one in found
             if one.found is not None
-            and (str(one) not in overdue_differences or one.directive == POLICY)
+            and str(one) not in overdue_differences
             and server.is_staying
             and not _lacks_peer_hostnames(one, server)
-            and not _would_evict_early(spec, server, one)
+            and not one.awaits_memory
             and ((one.directive, one.wanted),) not in answered
         )
-        if any(_lacks_peer_hostnames(one, server) or _would_evict_early(spec, server, one) for one in found):
+        if any(_lacks_peer_hostnames(one, server) or one.awaits_memory for one in found):
             draft.requeue(WAITING_S)  # Wait for gossip, or for the memory.
         if settable:
             because = " ".join(str(one) for one in found)
@@ -197,7 +197,7 @@ def _lacks_peer_hostnames(one: Difference, server: Server) -> bool:
 
 def _would_evict_early(spec: ClusterSpec, server: Server, one: Difference) -> bool:
     """Return whether a member would evict keys only because the memory in the spec has not reached it yet."""
-    if (one.directive, one.found) != (POLICY, "noeviction") or isinstance(server.config, Unknown):
+    if (one.directive, one.found) != ("maxmemory-policy", "noeviction") or isinstance(server.config, Unknown):
         return False
     current = size_bytes(server.config.get("maxmemory", "")) or math.inf
     return current < min(data_bytes(server), room_bytes(spec, memory_limit_bytes(spec)))
