@@ -165,8 +165,7 @@ def autoscale(asked: ClusterSpec, view: ClusterView, draft: Draft, now_s: float)
 
 
 def _next_step(now: Situation, view: ClusterView, draft: Draft, *, has_rates: bool) -> Step | None:
-    if has_rates:
-        confirm_step(now)
+    confirm_step(now, has_rates=has_rates)
     growth = scale_up(now, has_rates=has_rates)
     previous = now.row.pop("warning", "")
     if growth.warning:

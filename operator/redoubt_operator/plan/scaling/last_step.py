@@ -87,11 +87,16 @@ def record_step(now: Situation, step: Step) -> None:
         }
 
 
-def confirm_step(now: Situation) -> None:
-    """Record that the last step has had its predicted effect."""
+def confirm_step(now: Situation, *, has_rates: bool) -> None:
+    """Record that the last step has had its predicted effect.
+
+    Memory needs no rates. Its step is judged at once, because later writes could hide the gain.
+    """
     last = _last(now)
     value = measure(last.get("trigger", ""), now.load)
     if last.get("result") != Result.PENDING or value is None:
+        return
+    if not has_rates and last["trigger"] != Trigger.MEMORY:
         return
     if last["trigger"] in (Trigger.EVICTIONS, Trigger.SURPLUS) and _age_s(now) < PROBATION_S:
         return
