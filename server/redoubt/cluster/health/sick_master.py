@@ -193,6 +193,11 @@ class SickMaster:
         if not candidates:
             return
         successor = max(candidates, key=lambda node: (node.offset, node.node_id))
+        if successor.answered_ms < self._window_ms:
+            # A node that was lost a moment ago still looks fit, and writes would pause for the whole attempt.
+            if not successor.ping_sent_ms:
+                self.manual_failover.gossip.ping(successor, now_ms)
+            return
         log.warning(
             "This master is sick (%s). Switching over to replica %s.", self.sickness, successor.node_id
         )
