@@ -111,6 +111,7 @@ class OperatorModel:
         self.resync_ms = LOOK_AGAIN_MS_MAX
         self._pause_ms = 0
         self.is_late = False  # It performs a plan from before its pause.
+        self.paused_ms = 0  # When it made that plan.
         self.reconciles = 0
         # The shortest time between two reconciles, and how often an idle operator looks for changes.
         self.queue_ms, self.idle_poll_ms = 10, POLL_MS
@@ -160,6 +161,7 @@ class OperatorModel:
             self.reconciles += 1
             is_paused = self._pause_ms and (wanted.actions or wanted.status is not None)
             if is_paused:
+                self.paused_ms = self.world.now_ms
                 yield self._pause_ms
                 self.is_late = True
             may_write = self.has_api and self.can_write_status and self.kubernetes.status is seen.status

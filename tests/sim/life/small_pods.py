@@ -99,7 +99,9 @@ class SmallPods:
         return self.cluster.wanted.memory == "none" and self.cluster.kubernetes.default_memory == TINY_MEMORY
 
     def _is_foreseeable(self, placed: Placed) -> bool:
-        is_visible = self._is_lowered() and self.world.now_ms - self._visible_since_ms > DRY_RUN_AGE_MS_MAX
+        late = (one.paused_ms for one in self.cluster.operators if one.is_late and not one.is_stopped)
+        planned_ms = min(late, default=self.world.now_ms)
+        is_visible = self._is_lowered() and planned_ms - self._visible_since_ms > DRY_RUN_AGE_MS_MAX
         return is_visible and self._has_large_shard(placed)
 
     def _is_too_small(self, placed: Placed) -> bool:
