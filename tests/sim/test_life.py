@@ -26,6 +26,7 @@ from tests.sim.life.model import SHAPES, Journal, Write
 from tests.sim.life.rules_to_break import ALL_RULES, BrokenRule
 from tests.sim.life.runs import (
     CHANGE_SEED_MIN,
+    DEFAULTED_SEED_MIN,
     FAULTS_MAX,
     GROWTH_SEED_MIN,
     NOT_READY_SEED_MIN,
@@ -79,7 +80,7 @@ def test_a_life_whose_data_grows_while_a_node_is_lost_passes_all_checks(seed: in
     assert play(draw(seed)).violation is None
 
 
-@pytest.mark.parametrize("seed", [SHRINKING_SEED_MIN + one for one in (14, 26)])
+@pytest.mark.parametrize("seed", [*(SHRINKING_SEED_MIN + one for one in (14, 26)), DEFAULTED_SEED_MIN])
 def test_a_life_that_is_to_shrink_before_its_data_is_known_passes_all_checks(seed: int) -> None:
     assert play(draw(seed)).violation is None
 

@@ -117,10 +117,21 @@ class Maintenance(MaintenanceHook):
         )
         self.evictor.set_effort(config.maxmemory_eviction_tenacity, config.maxmemory_samples)
         self.apply_limit()
+        self.spare_present_keys()
         self.evictor.is_behind = self.evictor.limit_bytes > 0
         if self.evictor.is_behind:
             self.state.wake(self._evicting)
         return ""
+
+    def spare_present_keys(self) -> None:
+        """Make a managed server refuse writes instead of evicting, if its data needs a far larger server.
+
+        The operator checks each reduction in the spec, but a LimitRange can shrink any new Pod. A user with a
+        volatile policy accepts eviction only to make room for new data. A server that exceeds its limit by
+        its own large write still evicts, because only a load or a directive starts the protection.
+        """
+        self.evictor.spares_keys = self.state.config.await_role and self.evictor.tracking.is_volatile
+        self.evictor.check_sparing()
 
     def apply_limit(self) -> None:
         """Limit the dataset by maxmemory, or by less if a hard limit requires that."""
@@ -240,6 +251,7 @@ class Maintenance(MaintenanceHook):
             if keyspace.stamped_buckets:
                 clear_stamps(keyspace)
         self._follow_accepted_data()
+        self.evictor.check_sparing()  # A replica never calls `make_room`.
         self.producers.tick()
         self.evictor.victims.trim()
         self.estimate.tick(now_ms)

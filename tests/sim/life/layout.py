@@ -335,6 +335,18 @@ def draw_shrinking_layout(random: Random, seed: int) -> Layout:
     )
 
 
+def draw_defaulted_layout(random: Random, seed: int) -> Layout:
+    """Draw a cluster that evicts keys when it is full, and takes its memory limit from a LimitRange."""
+    return replace(
+        draw_reinstalled_layout(random, seed),
+        dataset="ordinary",
+        autoscaling="off",
+        backups=0,
+        memory="none",
+        policy="volatile-lru",
+    )
+
+
 def draw_site_layout(random: Random, seed: int) -> Layout:
     """Draw a primary site that survives most faults by itself, and a standby that may have fewer shards."""
     shards = random.choice((1, 2, 2, 3))

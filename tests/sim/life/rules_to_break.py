@@ -7,6 +7,7 @@ from typing import Final
 
 from tests.sim.life.runs import (
     CHANGE_SEED_MIN,
+    DEFAULTED_SEED_MIN,
     GROWTH_SEED_MIN,
     NOT_READY_SEED_MIN,
     REINSTALL_SEED_MIN,
@@ -533,6 +534,15 @@ SHRINKING_RULES: Final = (
         seed=8_000_014,
     ),
 )
+DEFAULTED_RULES: Final = (
+    BrokenRule(
+        "a-small-member-evicts-loaded-keys",
+        "server/redoubt/data/keyspace/eviction.py",
+        "if self.spares_keys or ",
+        "if ",
+        seed=9_000_000,
+    ),
+)
 FAMILIES: Final = {
     0: RULES,
     CHANGE_SEED_MIN: CHANGE_RULES,
@@ -541,5 +551,6 @@ FAMILIES: Final = {
     GROWTH_SEED_MIN: GROWTH_RULES,
     NOT_READY_SEED_MIN: NOT_READY_RULES,
     SHRINKING_SEED_MIN: SHRINKING_RULES,
+    DEFAULTED_SEED_MIN: DEFAULTED_RULES,
 }
 ALL_RULES: Final = tuple(rule for rules in FAMILIES.values() for rule in rules)

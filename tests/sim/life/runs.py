@@ -28,6 +28,7 @@ from tests.sim.life.layout import (
     Layout,
     draw_changing_layout,
     draw_copies_layout,
+    draw_defaulted_layout,
     draw_growing_layout,
     draw_layout,
     draw_migrating_layout,
@@ -43,6 +44,7 @@ from tests.sim.life.logs import log, printed_log
 from tests.sim.life.script import DURATIONS, Step, Violation, parse_step
 from tests.sim.life.steps import KINDS, SHARED, perform
 from tests.sim.life.stories import (
+    DEFAULTED_STORIES,
     GROWTH_STORIES,
     LOWERED_STORIES,
     MIGRATING_STORIES,
@@ -103,6 +105,8 @@ NOT_READY_SEED_MIN: Final = 7_000_000
 EVICTION_SHARE: Final = 0.3
 # The seeds from here on shrink while a volume is stranded or a migration runs.
 SHRINKING_SEED_MIN: Final = 8_000_000
+# The seeds from here on restart all members under a LimitRange that is too low, with a volatile policy.
+DEFAULTED_SEED_MIN: Final = 9_000_000
 PLAIN_SHARE: Final = 0.7  # Such a story gets no optional arguments.
 STORY_SHARE: Final = 0.6
 SCALE_ALL_SHARE: Final = 0.6  # Otherwise one site scales alone.
@@ -161,6 +165,8 @@ class Outcome:
 def draw(seed: int) -> list[Step]:
     """Return the steps of a seed. The first one is `cluster`."""
     random = Random(f"life {seed}")
+    if seed >= DEFAULTED_SEED_MIN:
+        return _draw_stories(random, draw_defaulted_layout(random, seed), DEFAULTED_STORIES)
     if seed >= SHRINKING_SEED_MIN:
         layout = draw_shrinking_layout(random, seed)
         return _draw_stories(random, layout, MIGRATING_STORIES if layout.source else STRANDED_STORIES)

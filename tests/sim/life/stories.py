@@ -82,6 +82,13 @@ STRANDED_STORIES: Final = (
     f"lose-node, hibernate for=2s then=1s, set-memory memory={TINY_MEMORY} then=20s, kill on=master",
 )
 MIGRATING_STORIES: Final = ("calm-down for=9s then=10s", "cut-source then=0, calm-down for=9s then=10s")
+# All members start again under a lower LimitRange default, which no check of the spec can see.
+LOWERED: Final = f"limit-range memory={TINY_MEMORY}"
+DEFAULTED_STORIES: Final = (
+    f"repair then=8s, {LOWERED} then=0, recreate then=8s",
+    f"hibernate for=4s then=2s, {LOWERED} then=10s",
+    f"{LOWERED} then=0, delete-pod scope=shard then=8s",
+)
 # For the layouts with `reinstalls=on`. A person deletes only a cluster that has recovered from all faults.
 CALM: Final = "repair then=8s"
 OWNED: Final = f"{CALM}, set-reclaim reclaim=Delete then=2s"

@@ -39,6 +39,9 @@ VICTIMS_KEEPING_PACE: Final = 2
 # Writers wait for eviction once used memory exceeds the limit by this fraction (1/64).
 OVERSHOOT_SHARE: Final = 64
 OVERSHOOT_BYTES_MIN: Final = 64 * 1024
+# Keys are spared while the limit is below this share of used memory. The operator calls a member with that
+# limit too small. Less excess is normal, because a full dataset can be larger after a load.
+SPARED_BELOW_PERCENT: Final = 90
 # The default of maxmemory-samples.
 SAMPLES_USUAL: Final = 5
 
@@ -62,6 +65,8 @@ class Evictor:
         self.on_evicted: Callable[[int, bytes], None] | None = None
         # The last call ran out of time while used memory still exceeded the limit.
         self.is_behind = False
+        # Evict nothing until used memory has come near the limit.
+        self.spares_keys = False
         self.tracking = Tracking()
         self.tracking.set_clock(keyspaces[0].clock_ms)
         for keyspace in keyspaces:
@@ -100,6 +105,11 @@ class Evictor:
         if self.ceiling_bytes and growth_bytes > 0:
             self.ceiling_bytes += growth_bytes
 
+    def check_sparing(self) -> None:
+        """Stop sparing keys unless used memory is far above the limit."""
+        if self.spares_keys:
+            self.spares_keys = 0 < self.limit_bytes * 100 < self.counted_bytes() * SPARED_BELOW_PERCENT
+
     def make_room(self, is_for_command: bool = False) -> bool:
         """Evict toward the limit. Return False if memory exceeds the limit and nothing can be evicted."""
         self.is_behind = False
@@ -110,7 +120,8 @@ class Evictor:
         if used <= limit:
             self.ceiling_bytes = 0
             return True
-        if self.tracking.rank == RANK_NONE:
+        self.check_sparing()
+        if self.spares_keys or self.tracking.rank == RANK_NONE:
             return False
         keeps_pace = is_for_command and self.ceiling_bytes > 0
         self.ceiling_bytes = self._ceiling(used)
