@@ -75,6 +75,7 @@ class Audit:
         self.world = cluster.world
         # A person has given up a proof, so the status must report a loss that it cannot rule out.
         self.is_loss_accepted = False
+        self.floods_ms: list[int] = []  # The times of the large writes that no journal has.
         self._synchronous_ms = 0  # Since when the cluster has been synchronous.
         self._replicated: set[Write] = set()
         self._witnessed: set[Write] = set()
@@ -341,6 +342,9 @@ class Audit:
         """Check that DataLost has a cause. A server cannot know whether a client has received its reply."""
         if not self.cluster.holds("DataLost") or self.world.bursts or self.is_loss_accepted:
             return
+        faults = [one for one in self.disturbances.history if one.effect in (Effect.MACHINE, Effect.LAG)]
+        if any(one.began_ms - TRANSIT_MS <= at <= one.ended_ms for one in faults for at in self.floods_ms):
+            return  # The fault has kept a flood from the replicas.
         for journal, history in histories.items():
             applied = set(tokens_of(history))
             for write in journal.writes.values():

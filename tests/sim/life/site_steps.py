@@ -29,6 +29,7 @@ def delay_sites(life: Site, step: Step) -> None:
 def flood(life: Site, step: Step) -> None:
     """Overflow the replication backlog of each shard with writes that leave the dataset unchanged."""
     cluster = life.cluster
+    life.audit.floods_ms.append(life.world.now_ms)
     for journal in life.clients.journals:
         shard, key = cluster.shard_of(key_slot(journal.key)), journal.prefix + b"flood"
         if shard is not None and (connection := life.clients.connect(cluster.master_of(shard))):
