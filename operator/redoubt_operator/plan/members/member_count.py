@@ -317,6 +317,14 @@ def _delete_volumes(spec: ClusterSpec, shard: Shard, draft: Draft) -> None:
         draft.do(DeleteClaim(claim.name, claim.uid, claim.resource_version, because, shard.index), WAITING_S)
 
 
+def awaiting_stand_in(spec: ClusterSpec, view: ClusterView, shard: Shard) -> list[Server]:
+    """Return the Pods on lost nodes, if the shard needs a new member only until those Pods return."""
+    cut_off = _cut_off(spec, view, shard)
+    lost = [one for one in shard.servers if one.state is ServerState.LOST and not one.pod.is_terminating]
+    missing = members_wanted(spec, view, shard) - len(shard.staying) + len(cut_off)
+    return lost + cut_off if 0 < missing <= len(lost + cut_off) else []
+
+
 def _cut_off(spec: ClusterSpec, view: ClusterView, shard: Shard) -> list[Server]:
     """Return the members on unreachable nodes, for each of which the shard needs another member.
 

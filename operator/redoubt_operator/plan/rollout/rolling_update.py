@@ -31,6 +31,7 @@ from redoubt_operator.plan.failover.candidates import (
 )
 from redoubt_operator.plan.manifests import objects, pods
 from redoubt_operator.plan.members.member_count import (
+    awaiting_stand_in,
     free_serial,
     is_outdated,
     is_resize_refused,
@@ -184,16 +185,19 @@ def _update_shard(
 
 
 def may_add_member(spec: ClusterSpec, view: ClusterView, shard: Shard, draft: Draft) -> bool:
-    """Return False while a complete shard must wait for an additional member.
+    """Return False while a shard that has all its Pods must wait for an additional member.
 
     That member would lack memory, or could take the quota that a shard without members needs.
     """
     is_additional = spec.members_per_shard <= len(shard.staying) < members_wanted(spec, view, shard)
-    if shard.master is None or not is_additional or view.fallback_for(shard.index):
-        return True
     needs_volume = not shard.has_proven_master and bool(shard.unmounted)  # It may hold the only copy.
-    is_outranked = any(one.was_formed and not one.is_empty and not one.staying for one in view.shards)
-    return needs_volume or (not is_outranked and _is_replaceable(spec, view, shard.master, draft))
+    if shard.master is None or needs_volume or view.fallback_for(shard.index):
+        return True
+    if is_additional:
+        is_outranked = any(one.was_formed and not one.is_empty and not one.staying for one in view.shards)
+        return not is_outranked and _is_replaceable(spec, view, shard.master, draft)
+    lost = awaiting_stand_in(spec, view, shard)
+    return not lost or has_large_successor(spec, view, lost[0], draft, BlockerReason.MEMBER_TOO_SMALL)
 
 
 def _is_replaceable(spec: ClusterSpec, view: ClusterView, member: Server, draft: Draft) -> bool:
@@ -221,7 +225,9 @@ def has_large_successor(
     if admission is None or admission.revision != view.revision:
         draft.requeue(SOON_S)
     elif flaw := memory_shortage(spec, shard, admission.memory_limit_bytes):
-        evidence = f"Pod {member.pod.name} keeps running, because its replacement {flaw.phrase}"
+        is_running = member.is_staying and not view.is_on_unreachable_node(member)
+        state = "keeps running" if is_running else "is lost and not replaced"
+        evidence = f"Pod {member.pod.name} {state}, because its replacement {flaw.phrase}"
         draft.block(
             Blocker(reason, evidence, flaw.hint, member.shard, needs_action=True, suspects=flaw.suspects)
         )
