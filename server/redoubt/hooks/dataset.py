@@ -56,9 +56,6 @@ class MaintenanceHook:
         """Count the prefixes of `key-prefixes` from zero. Return "", as a listener of a directive does."""
         return ""
 
-    def spare_present_keys(self) -> None:
-        """Note that the dataset or its limit has been replaced, so that the two may not belong together."""
-
     def has_room(self) -> bool:
         """Evict keys if maxmemory is exceeded. Return False if the command must be refused."""
         return True

@@ -16,7 +16,7 @@ from redoubt.clients.keyspace_events import EVENT_EVICTED
 from redoubt.command_table.gates import GATE_LOADING, GATE_MEMORY, GATES_FROZEN
 from redoubt.data.keyspace.access_hints import clear_stamps
 from redoubt.data.keyspace.active_expiry import ActiveExpiry
-from redoubt.data.keyspace.eviction import Evictor
+from redoubt.data.keyspace.eviction import ALL_DATA, Evictor
 from redoubt.data.keyspace.memory import release_slice, used_memory
 from redoubt.data.keyspace.prefix_counters import PrefixCounters
 from redoubt.data.keyspace.slot_tables import continue_absorb
@@ -117,27 +117,27 @@ class Maintenance(MaintenanceHook):
         )
         self.evictor.set_effort(config.maxmemory_eviction_tenacity, config.maxmemory_samples)
         self.apply_limit()
-        self.spare_present_keys()
+        self._inherit_data()
         self.evictor.is_behind = self.evictor.limit_bytes > 0
         if self.evictor.is_behind:
             self.state.wake(self._evicting)
         return ""
 
-    def spare_present_keys(self) -> None:
-        """Make a managed server refuse writes instead of evicting, if its data needs a far larger server.
+    def _inherit_data(self) -> None:
+        """Make a managed server with a volatile policy evict only for the writes that follow.
 
-        The operator checks each reduction in the spec, but a LimitRange can shrink any new Pod. A user with a
-        volatile policy accepts eviction only to make room for new data. A server that exceeds its limit by
-        its own large write still evicts, because only a load or a directive starts the protection.
+        The operator checks each reduction of memory in the spec, but a LimitRange can shrink any new Pod.
+        That Pod then gets the data of a larger server from its volume or its master.
         """
-        self.evictor.spares_keys = self.state.config.await_role and self.evictor.tracking.is_volatile
-        self.evictor.check_sparing()
+        is_protected = self.state.config.await_role and self.evictor.tracking.is_volatile
+        self.evictor.inherited_bytes = ALL_DATA if is_protected else 0
 
     def apply_limit(self) -> None:
         """Limit the dataset by maxmemory, or by less if a hard limit requires that."""
         state = self.state
         maxmemory, lowered = state.config.dataset_bytes_max(), state.memory.dataset_limit_bytes
         self.evictor.limit_bytes = min(maxmemory, lowered) if maxmemory and lowered else maxmemory or lowered
+        self.evictor.allowance_bytes = lowered
         self._follow_accepted_data()
         self._skips_checks = not maxmemory and lowered > 0 and len(state.keyspaces) > DATABASES_PER_WRITE
         self._unchecked_writes = 0
@@ -155,9 +155,11 @@ class Maintenance(MaintenanceHook):
             self._accepted_bytes = 0
             return
         counted = self.evictor.counted_bytes()
-        is_receiving = self.state.replication.is_replica or self.state.gates & GATE_LOADING != 0
-        before = counted if is_receiving else self._accepted_bytes or counted
+        before = counted if self._is_receiving() else self._accepted_bytes or counted
         self._accepted_bytes = max(lowered, min(before, counted))
+
+    def _is_receiving(self) -> bool:
+        return self.state.replication.is_replica or self.state.gates & GATE_LOADING != 0
 
     def _full_bytes(self) -> int:
         """Return the size above which the room for workers begins."""
@@ -251,7 +253,10 @@ class Maintenance(MaintenanceHook):
             if keyspace.stamped_buckets:
                 clear_stamps(keyspace)
         self._follow_accepted_data()
-        self.evictor.check_sparing()  # A replica never calls `make_room`.
+        if self._is_receiving() or self.state.replication.is_standby:
+            self._inherit_data()
+        else:
+            self.evictor.follow_inherited_data()
         self.producers.tick()
         self.evictor.victims.trim()
         self.estimate.tick(now_ms)

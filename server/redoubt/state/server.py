@@ -15,7 +15,7 @@ from mypy_extensions import mypyc_attr
 
 from redoubt.access.member_trust import MemberTrust
 from redoubt.access.users import Users
-from redoubt.command_table.gates import GATE_LOADING, GATE_PUSHES, GATES_FROZEN
+from redoubt.command_table.gates import GATE_PUSHES, GATES_FROZEN
 from redoubt.data.knn.builder import GraphBuilder
 from redoubt.data.storage.limits import Limits
 from redoubt.hooks.audit import AuditSink
@@ -210,8 +210,6 @@ class ServerState:
             self.gates |= bit
         else:
             self.gates &= ~bit
-        if bit == GATE_LOADING:
-            self.maintenance.spare_present_keys()
         for session in self.sessions.values():
             session.refresh_gates()
 

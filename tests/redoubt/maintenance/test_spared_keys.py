@@ -46,14 +46,33 @@ def test_data_far_above_the_limit_stays_whole_until_the_limit_is_raised(saved, i
 
 @pytest.mark.parametrize(
     ("percent", "options"),
-    [(97, {}), (50, {"policy": "allkeys-lru"}), (50, {"managed": "no"})],
-    ids=["a full server", "a cache", "a server without an operator"],
+    [(50, {"policy": "allkeys-lru"}), (50, {"managed": "no"})],
+    ids=["a cache", "a server without an operator"],
 )
 def test_other_servers_evict_after_a_start(saved, percent, options):
     files, size = saved
     _, client = start(files, "--maxmemory", str(size * percent // 100), **options)
     assert client.ask("SET", "new", "1") == OK
     assert client.ask("DBSIZE") < KEYS
+
+
+def test_a_full_server_evicts_only_for_new_writes(saved):
+    files, size = saved
+    harness, client = start(files, "--maxmemory", str(size * 93 // 100))
+    assert client.ask("DBSIZE") == KEYS
+    for number in range(5):
+        assert client.ask("SET", f"new {number}", VALUE, "EX", 3_600) == OK
+    harness.advance(1_000)
+    assert KEYS - 2 <= client.ask("DBSIZE") <= KEYS
+
+
+def test_deletions_make_room_without_evictions(saved):
+    files, size = saved
+    harness, client = start(files, "--maxmemory", str(size // 2))
+    for number in range(KEYS * 2 // 3):
+        assert client.ask("DEL", number) == 1
+        harness.advance(200)
+    assert client.ask("DBSIZE") == KEYS - KEYS * 2 // 3
 
 
 def test_a_large_write_of_its_own_does_not_stop_eviction(saved):

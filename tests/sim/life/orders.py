@@ -89,7 +89,7 @@ def evict(life: Life, step: Step) -> None:
         config = life.cluster.cluster(master).state.config
         before = [("maxmemory", [str(config.maxmemory)]), ("maxmemory-policy", [config.maxmemory_policy])]
         config.assign([("maxmemory", ["1"]), ("maxmemory-policy", ["volatile-random"])])
-        life.cluster.host(master).node.maintenance.evictor.spares_keys = False  # As if writes had filled it.
+        life.cluster.host(master).node.maintenance.evictor.inherited_bytes = 0  # As if writes had filled it.
         _order(life, master, "SET", spare.decode(), 1, "EX", 3_600)
         life.world.run(EVICTION_MS)
         config.assign(before)

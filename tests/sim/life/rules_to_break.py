@@ -538,8 +538,8 @@ DEFAULTED_RULES: Final = (
     BrokenRule(
         "a-small-member-evicts-loaded-keys",
         "server/redoubt/data/keyspace/eviction.py",
-        "if self.spares_keys or ",
-        "if ",
+        "if inherited := self.inherited_bytes:",
+        "if inherited := 0:",
         seed=9_000_000,
     ),
 )

@@ -9,6 +9,9 @@ A call that runs out of time admits the command and sets `is_behind`, and later 
 command evicts only enough to keep pace, or a pipeline would multiply the time limit. Writers must not outrun
 eviction, so above a ceiling a call ignores the time limit.
 
+Inherited data is an excess over the limit that the server's own writes did not cause. While it is small, it
+raises the limit, so that only new writes evict keys. While it is large, the server refuses those writes.
+
 `on_evicted` propagates a DEL for each victim. By default, a replica does not evict.
 """
 
@@ -39,9 +42,10 @@ VICTIMS_KEEPING_PACE: Final = 2
 # Writers wait for eviction once used memory exceeds the limit by this fraction (1/64).
 OVERSHOOT_SHARE: Final = 64
 OVERSHOOT_BYTES_MIN: Final = 64 * 1024
-# Keys are spared while the limit is below this share of used memory. The operator calls a member with that
-# limit too small. Less excess is normal, because a full dataset can be larger after a load.
-SPARED_BELOW_PERCENT: Final = 90
+# Writes are refused while less than this share of the inherited data fits, and the operator calls the member
+# too small. A smaller excess is routine, because a full dataset can be larger after a load.
+INHERITED_FIT_PERCENT_MIN: Final = 90
+ALL_DATA: Final = 1 << 56  # More than any dataset.
 # The default of maxmemory-samples.
 SAMPLES_USUAL: Final = 5
 
@@ -54,6 +58,10 @@ class Evictor:
         self.keyspaces = keyspaces
         self.clock_us = clock_us
         self.limit_bytes = 0
+        # The size of a dataset that has exceeded the limit since the server received it, or 0.
+        self.inherited_bytes = 0
+        # What the hard limit allows, or 0. Inherited data does not raise the limit further.
+        self.allowance_bytes = 0
         # Memory outside the dataset that counts against the limit (clients, backlog), as last measured.
         self.buffer_bytes = 0
         # Above this size, a call ignores the time limit. 0 while used memory is within the limit.
@@ -65,8 +73,6 @@ class Evictor:
         self.on_evicted: Callable[[int, bytes], None] | None = None
         # The last call ran out of time while used memory still exceeded the limit.
         self.is_behind = False
-        # Evict nothing until used memory has come near the limit.
-        self.spares_keys = False
         self.tracking = Tracking()
         self.tracking.set_clock(keyspaces[0].clock_ms)
         for keyspace in keyspaces:
@@ -104,11 +110,14 @@ class Evictor:
         """
         if self.ceiling_bytes and growth_bytes > 0:
             self.ceiling_bytes += growth_bytes
+        if self.inherited_bytes and growth_bytes > 0:
+            self.inherited_bytes += growth_bytes
 
-    def check_sparing(self) -> None:
-        """Stop sparing keys unless used memory is far above the limit."""
-        if self.spares_keys:
-            self.spares_keys = 0 < self.limit_bytes * 100 < self.counted_bytes() * SPARED_BELOW_PERCENT
+    def follow_inherited_data(self) -> None:
+        """Lower `inherited_bytes` to the used memory, and clear it once the data fits."""
+        if self.inherited_bytes:
+            size_bytes = min(self.inherited_bytes, self.counted_bytes())
+            self.inherited_bytes = size_bytes if size_bytes > self.limit_bytes > 0 else 0
 
     def make_room(self, is_for_command: bool = False) -> bool:
         """Evict toward the limit. Return False if memory exceeds the limit and nothing can be evicted."""
@@ -116,12 +125,16 @@ class Evictor:
         limit = self.limit_bytes
         if not limit:
             return True
+        self.follow_inherited_data()
+        if inherited := self.inherited_bytes:
+            if limit * 100 < inherited * INHERITED_FIT_PERCENT_MIN:
+                return False
+            limit = min(inherited, self.allowance_bytes or inherited)
         used = self.counted_bytes()
         if used <= limit:
             self.ceiling_bytes = 0
             return True
-        self.check_sparing()
-        if self.spares_keys or self.tracking.rank == RANK_NONE:
+        if self.tracking.rank == RANK_NONE:
             return False
         keeps_pace = is_for_command and self.ceiling_bytes > 0
         self.ceiling_bytes = self._ceiling(used)
