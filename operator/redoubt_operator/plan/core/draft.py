@@ -66,6 +66,7 @@ class Draft:
     tie_breaker: Mapping[str, Any] | None = None  # status.tieBreaker, if it changes.
     site_requests: dict[str, Mapping[str, Any]] = field(default_factory=dict)  # Changed rows of status.sites.
     journal: MigrationJournal | None = None  # Slot migrations to record. None: unchanged.
+    skips_migration: bool = False  # The slots will not reach their planned placement.
     removing: set[int] = field(default_factory=set)  # Empty shards to remove. Never iterated.
     open_slots: tuple[Mapping[str, Any], ...] = ()  # status.openSlots
     member_moves: list[Mapping[str, Any]] | None = None  # status.memberMoves. None: unchanged.

@@ -132,6 +132,8 @@ def autoscale(asked: ClusterSpec, view: ClusterView, draft: Draft, now_s: float)
     if "changedAt" in row and view.journal.moves and not (draft.journal or view.journal).moves:
         # Reconciling may stay true for a repair, and then does not show that earlier scrapes are outdated.
         row["changedAt"] = rfc3339(now_s + 1)  # The timestamp is rounded down.
+    if draft.skips_migration and (row.get("lastStep") or {}).get("trigger") != Trigger.SURPLUS:
+        row.pop("lastStep", None)  # Half a scale-out says nothing about the gain of a whole one.
     if _awaits_rebalance(row, view, draft, now_s):
         return
     changed_s = max(seconds(row.get(name)) or 0.0 for name in ("changedAt", "rebalancedAt"))

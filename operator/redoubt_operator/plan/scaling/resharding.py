@@ -332,6 +332,7 @@ def _give_up(
     """Report a migration that was to improve the balance. Keeping it would prevent a rebalance."""
     because = f"Skipped the migration of {move}. {why} Request a rebalance."
     draft.actions.append(RecordEvent("Warning", "MoveSkipped", because))
+    draft.skips_migration = True
     before = journal.rebalance
     if before is None or before.get("result") != "Accepted":
         return journal
