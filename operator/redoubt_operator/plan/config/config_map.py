@@ -25,6 +25,7 @@ from redoubt_operator.plan.network.external_access import external_directives
 from redoubt_operator.plan.network.sentinel import unsupported_sentinel_directives
 from redoubt_operator.plan.network.stable_addresses import stable_directives
 from redoubt_operator.plan.owned.apply import apply_missing
+from redoubt_operator.resource.encoding_values import valid_encodings
 from redoubt_operator.resource.spec import ClusterSpec
 
 
@@ -45,6 +46,8 @@ def reconcile_config_map(spec: ClusterSpec, view: ClusterView, draft: Draft, now
     )
     is_tried = age_s(view.seen, ConfigApplied.name, "False", now_s) >= TRIAL_S
     unsettled = unsettled_directives(spec, view, is_tried=is_tried)
+    if not live and any(not one.is_blank for shard in view.shards for one in shard.claims):
+        unsettled -= valid_encodings(spec.config)  # The first servers load the data of these volumes.
     left_out = {*unknown_directives(spec, view), *refused, *unsupported_sentinel_directives(view, lines)}
     durability = durability_directives(spec, view)
     limits = user_limit_directives(spec, view, draft)

@@ -25,7 +25,7 @@ class Retained(Sized):
         super().step()
         self.limits_mib |= {one.pod.memory_limit_bytes // MIB for one in self.hosts.values()}
 
-    def recreate(self, **fields):
+    def recreate(self, reconciles=120, **fields):
         for name in list(self.hosts):
             self.delete(name)
         while self.hosts:
@@ -33,7 +33,7 @@ class Retained(Sized):
         self.objects.clear()
         self.status, self.meta = {}, replace(self.meta, created_at_s=self.now_s)
         self.edit(**fields)
-        for _ in range(120):
+        for _ in range(reconciles):
             self.reconcile()
             self.step()
 
@@ -92,6 +92,14 @@ def test_a_policy_that_has_waited_for_a_late_resize_is_still_applied():
         world.reconcile()
         world.step()
     assert {one.server.config["maxmemory-policy"] for one in world.hosts.values()} == {"volatile-lru"}
+
+
+def test_the_first_servers_load_their_volumes_with_the_valid_encodings():
+    world = Retained(1, 143)
+    config = {"value-compression": "lz4", "list-compress-depth": "deep", "hz": "20"}
+    world.recreate(config=config, reconciles=1)
+    lines = world.objects["ConfigMap", "demo-config"]["data"]["redoubt.conf"].splitlines()
+    assert [line for line in lines if line.partition(" ")[0] in config] == ["value-compression lz4"]
 
 
 def test_a_cache_starts_with_its_new_limit():
