@@ -173,7 +173,8 @@ def compare(life: Life) -> dict[Journal, bytes]:
         histories[journal] = history or b""
         others = [one.prefix for one in life.clients.journals_of(journal.shard) if one is not journal]
         keys = [key for key in keys if not key.startswith((PREFIX, RESULT_KEY, *others))]
-        shapes = journal.check_keys(history or b"", set(keys), life.world.steps_clocks)
+        has_filled_up = bool(life.layout.policy) and journal in life.promises.throttled_ms
+        shapes = journal.check_keys(history or b"", set(keys), life.world.steps_clocks, has_filled_up)
         reads = [[shape.read[0], key, *shape.read[1:]] for key, shape in shapes.items()]
         replies = life.clients.ask(master, reads, 60_000) if reads else []
         for (key, shape), reply in zip(shapes.items(), replies, strict=True):

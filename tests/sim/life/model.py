@@ -124,7 +124,9 @@ class Journal:
                 raise Violation("data", f"shard {self.shard} has reordered {write}")
         return [one for one in self.acknowledged if one.token not in seen]
 
-    def check_keys(self, history: bytes, keys: set[bytes], may_outlive_ttl: bool) -> dict[bytes, Shape]:
+    def check_keys(
+        self, history: bytes, keys: set[bytes], may_outlive_ttl: bool, may_evict: bool = False
+    ) -> dict[bytes, Shape]:
         """Check which keys exist. Return the shapes of the keys whose values can be compared."""
         applied = set(tokens_of(history))
         deleted = {one.key: _has_run(one, applied) for one in self._sent() if one.shape is None}
@@ -137,7 +139,8 @@ class Journal:
             is_created, is_deleted = _has_run(write, applied), deleted.get(write.key, False)
             if write.shape.expires:
                 is_deleted = None if may_outlive_ttl else True
-            if write.key not in keys and is_created and is_deleted is False:
+            is_evictable = may_evict and b"PX" in write.shape.create
+            if write.key not in keys and is_created and is_deleted is False and not is_evictable:
                 raise Violation("data", f"shard {self.shard} has {write}, but not its key")
             if write.key in keys and (is_created is False or is_deleted):
                 raise Violation("data", f"shard {self.shard} has the deleted or lost key {write.key!r}")

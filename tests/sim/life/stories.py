@@ -88,6 +88,7 @@ DEFAULTED_STORIES: Final = (
     f"repair then=8s, {LOWERED} then=0, recreate then=8s",
     f"hibernate for=4s then=2s, {LOWERED} then=10s",
     f"{LOWERED} then=0, delete-pod scope=shard then=8s",
+    f"{LOWERED} then=0, delete-pod on=replica then=4s, kill on=master",
 )
 # For the layouts with `reinstalls=on`. A person deletes only a cluster that has recovered from all faults.
 CALM: Final = "repair then=8s"
