@@ -46,8 +46,8 @@ def reconcile_config_map(spec: ClusterSpec, view: ClusterView, draft: Draft, now
     )
     is_tried = age_s(view.seen, ConfigApplied.name, "False", now_s) >= TRIAL_S
     unsettled = unsettled_directives(spec, view, is_tried=is_tried)
-    if not live and any(not one.is_blank for shard in view.shards for one in shard.claims):
-        unsettled -= valid_encodings(spec.config)  # The first servers load the data of these volumes.
+    if any(not one.is_blank for shard in view.shards if shard.master is None for one in shard.claims):
+        unsettled -= valid_encodings(spec.config)  # A server must load such a volume before any trial.
     left_out = {*unknown_directives(spec, view), *refused, *unsupported_sentinel_directives(view, lines)}
     durability = durability_directives(spec, view)
     limits = user_limit_directives(spec, view, draft)

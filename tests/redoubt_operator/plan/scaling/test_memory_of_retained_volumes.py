@@ -102,6 +102,15 @@ def test_the_first_servers_load_their_volumes_with_the_valid_encodings():
     assert [line for line in lines if line.partition(" ")[0] in config] == ["value-compression lz4"]
 
 
+def test_an_encoding_reaches_redis_conf_while_no_server_can_start():
+    world = Retained(1, 143)
+    world.recreate(reconciles=0)
+    world.reconcile()
+    world.edit(config={"value-compression": "lz4"})
+    world.reconcile()
+    assert "value-compression lz4" in world.objects["ConfigMap", "demo-config"]["data"]["redoubt.conf"]
+
+
 def test_a_cache_starts_with_its_new_limit():
     world = Retained(1, 143)
     world.recreate(**memory(192), memory={"evictionPolicy": "allkeys-lru"})
