@@ -312,8 +312,8 @@ CHANGE_RULES: Final = (
     BrokenRule(
         "an-added-member-needs-no-room",
         PLAN + "rollout/rolling_update.py",
-        "return needs_volume or (not",
-        "return True or (not",
+        "return not is_outranked and",
+        "return True or not is_outranked and",
         seed=3_000_096,
     ),
     BrokenRule(
