@@ -86,7 +86,7 @@ class BlockerReason(DeclaredBlocker):
 
     STORAGE_MISSING = (
         BlockerType("StorageMissing", Priority.SETUP, Stalls.YES, grace_s=5),
-        "Volumes of an earlier cluster with this name exist, but the spec has no `storage`.",
+        "Volumes of an earlier spec or cluster exist, but the spec has no `storage`.",
         "Restore `spec.storage` and `spec.persistence`, or [delete the "
         "volumes](../how-to/storage.md#retain-or-delete-volumes).",
     )

@@ -3,6 +3,7 @@
 - A synchronous shard without a proof needs the annotation that accepts a loss.
 - A shard whose only copies were on the local volumes of lost nodes needs those volumes retired.
 - A scale-in without headroom is withdrawn, but only after the autoscaler has answered all memory pressure.
+- A shard that loses all its Pods while `spec.storage` is being removed needs that field again.
 - A diverged file with writes that `DataLost` reports is fetched and deleted, if its Pod must go.
 - A standby with the only copy of a write that the primary site has lost needs a resync.
 
@@ -16,6 +17,7 @@ from dataclasses import replace
 from typing import Final
 
 from redoubt_operator.model.names import ANNOTATION_ACCEPT_DATA_LOSS, ANNOTATION_RESYNC
+from tests.sim.life.layout import AMPLE_SIZE
 from tests.sim.life.life import Life
 from tests.sim.life.model import tokens_of
 from tests.sim.life.standby import Standby
@@ -43,6 +45,9 @@ def follow_hints(life: Life) -> None:
             if cluster.wanted.topology == "Replicated":
                 cluster.change(replace(cluster.wanted, topology="Cluster"))
             cluster.edit(shards=len(cluster.members))
+        elif blocker["reason"] == "StorageMissing" and cluster.wanted.volumes == "none":
+            earlier = [one for one in cluster.all_layouts if one.volumes != "none"][-1]
+            cluster.change(replace(cluster.wanted, volumes=earlier.volumes, size=AMPLE_SIZE))
         elif is_kept and (found := REMOVE.search(blocker["hint"])) and found[1] in cluster.kubernetes.pods:
             disk = cluster.kubernetes.pods[found[1]].disk
             for path in [one for one in disk if one.endswith(f"/{found[2]}")]:

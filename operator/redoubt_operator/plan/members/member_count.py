@@ -203,7 +203,7 @@ def _storage_missing(shard: Shard) -> Blocker:
     volumes = [one.name for one in shard.unmounted]
     return Blocker(
         BlockerReason.STORAGE_MISSING,
-        f"An earlier cluster with this name left {named('volume', volumes)}, but spec.storage is not set.",
+        f"An earlier spec or cluster left {named('volume', volumes)}, but spec.storage is not set.",
         retained_volumes_hint(volumes),
         shard.index,
         is_transient=True,  # The garbage collector may be about to delete the volumes.
