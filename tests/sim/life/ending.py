@@ -150,6 +150,12 @@ def check_writable(life: Life) -> None:
     recover(life)
 
 
+def _has_other_clock(life: Life) -> bool:
+    """A migrated key expires at a time that the source's clock has chosen."""
+    has_drifted = any(one.drift_percent < 0 for one in life.disturbances.history)
+    return life.world.steps_clocks or (life.migration is not None and has_drifted)
+
+
 def compare(life: Life) -> dict[Journal, bytes]:
     """Compare each master with its replicas and with the model. Return the journals."""
     cluster, histories = life.cluster, {}
@@ -174,7 +180,7 @@ def compare(life: Life) -> dict[Journal, bytes]:
         others = [one.prefix for one in life.clients.journals_of(journal.shard) if one is not journal]
         keys = [key for key in keys if not key.startswith((PREFIX, RESULT_KEY, *others))]
         has_filled_up = bool(life.layout.policy) and journal in life.promises.throttled_ms
-        shapes = journal.check_keys(history or b"", set(keys), life.world.steps_clocks, has_filled_up)
+        shapes = journal.check_keys(history or b"", set(keys), _has_other_clock(life), has_filled_up)
         reads = [[shape.read[0], key, *shape.read[1:]] for key, shape in shapes.items()]
         replies = life.clients.ask(master, reads, 60_000) if reads else []
         for (key, shape), reply in zip(shapes.items(), replies, strict=True):
