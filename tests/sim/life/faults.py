@@ -96,6 +96,9 @@ def lose_node(life: Life, step: Step, victim: Placed, keeps_node: bool = False) 
         if placed.address in life.world.hosts:
             cluster.kubernetes.lose_node(placed.pod.name)
         placed.is_held = True
+        claim, _ = cluster.kubernetes.volumes.get(placed.pod.claim, (None, None))
+        if claim is not None and claim.is_terminating and not keeps_node:
+            life.world.discard(placed.disk)  # Kubernetes ends this Pod, and with it the deleted volume.
     if keeps_node:
         cluster.kubernetes.nodes[machine] = HostNode(machine, is_ready=False, zone=cluster.zones[machine])
         cluster.kubernetes.off_for_good.add(machine)
