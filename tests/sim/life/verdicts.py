@@ -129,7 +129,7 @@ class Verdicts:
 
     def _is_revert_of_mistake(self) -> bool:
         """Return whether the obstacle had ended before this generation, which must then never fail."""
-        return self._obstructed_ms <= self.cluster.edited_ms and not self.faults()
+        return self._obstructed_ms <= self.cluster.edited_ms and not (self.faults() or self._cannot_finish())
 
     def _wants_tiny_members(self) -> bool:
         wanted = self.cluster.wanted
