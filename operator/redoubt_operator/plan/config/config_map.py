@@ -1,7 +1,8 @@
 """Reconcile the ConfigMap that holds redis.conf.
 
 A server does not start with a directive that it rejects or does not know. The file therefore gets a directive
-only after a running server has accepted it, or if the directive cannot be tried at run time.
+only after a running server has accepted it, or if the directive cannot be tried at run time. The encodings
+that a server needs to load its volume are checked by `encoding_values.py` instead.
 """
 
 from redoubt_operator.model import names
