@@ -49,6 +49,15 @@ def test_an_unavailable_source_or_follower_is_named_in_the_error() -> None:
         assert "NotRunning: `redoubt-follow start` is not running for this target" in nothing.stderr
 
 
+def test_a_replica_as_the_target_is_a_temporary_failure() -> None:
+    with server_process(*AT_ONCE) as source, server_process(*AT_ONCE) as target:
+        ask(target, "REPLICAOF", "127.0.0.1", free_port())
+        with following(address(source), target) as follow:
+            code, said = refusal(follow)
+        assert code == 75
+        assert f"TargetUnavailable: {address(target)} is a replica. Use its master" in said
+
+
 def test_other_databases_do_not_go_into_a_cluster() -> None:
     with server_process(*AT_ONCE) as source, cluster(3) as target:
         connection = source.connect()

@@ -47,7 +47,7 @@ from redoubt.follow.transactions import Unsupported
 from redoubt.toolkit.connection import LinkError
 from redoubt.toolkit.nodes import ClusterError
 from redoubt.toolkit.transfer.connections import transfer_error
-from redoubt.toolkit.transfer.errors import TEMPORARY_REASONS, Reason, TargetIsReplica, TransferError
+from redoubt.toolkit.transfer.errors import TEMPORARY_REASONS, Reason, TransferError
 from redoubt.toolkit.transfer.progress import Progress
 from redoubt.toolkit.transfer.replication_link import ReplicationLink, StreamPosition
 from redoubt.toolkit.transfer.source import SourceShard
@@ -142,8 +142,6 @@ class Follower:
                 self._refusals.note([name], error)
             return
         is_started = self._has_begun or self._has_found_copy
-        if isinstance(problem, TargetIsReplica) and is_started:  # a failover is under way
-            problem = TransferError(Reason.TARGET_UNAVAILABLE, str(problem))
         is_refusal = problem.reason is Reason.TARGET_REFUSES and not isinstance(problem, TargetEvicts)
         is_temporary = problem.reason in TEMPORARY_REASONS or (
             is_refusal and self._refusal_count < REFUSALS_MAX

@@ -59,7 +59,7 @@ from redoubt.toolkit.transfer.connections import (
     text_of,
     transfer_error,
 )
-from redoubt.toolkit.transfer.errors import Reason, TargetIsReplica, TransferError
+from redoubt.toolkit.transfer.errors import Reason, TransferError
 from redoubt.toolkit.transfer.follower_keys import CONTROL
 from redoubt.toolkit.transfer.replication_link import StreamPosition
 
@@ -515,7 +515,7 @@ def connect(options: ConnectionOptions, addresses: list[str]) -> FollowTarget:
         try:
             return _connect(options, address)
         except TransferError as error:
-            if error.reason is not Reason.TARGET_UNAVAILABLE and not isinstance(error, TargetIsReplica):
+            if error.reason is not Reason.TARGET_UNAVAILABLE:
                 raise
             problem = problem or error
     assert problem is not None

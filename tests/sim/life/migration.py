@@ -53,6 +53,9 @@ QUIET_MS: Final = 300
 CUTOVER_MS_MAX: Final = 10_000
 # The applications keep trying the source for this long after the cutover.
 LINGER_MS: Final = 3_000
+# A late Pod outlasts a switchover of the target, as if it pulled its image. Its node then still has no DNS.
+PULL_MS: Final = 5_000
+NO_DNS_MS: Final = 1_000
 
 
 class Migration:
@@ -65,7 +68,7 @@ class Migration:
         config = {"await_role": "no", "appendonly": "yes", "cluster_protocol": protocol}
         self.source = Shards(layout.seed, layout.source, 1, self.world, **config)
         self.source.invariants.prefix = "10.0."
-        self._done_ms = 0
+        self._done_ms = self._pulls_until_ms = 0
         self._id_changes = 0  # A failover or a restart of the source changes its replication ID.
         self._is_quiet = False
         self._pending_writes = 0
@@ -100,6 +103,10 @@ class Migration:
         else:
             self.cluster.kubernetes.jobs.pop(POD, None)
             self.cluster.kubernetes.changes += 1
+
+    def delay_next_pod(self) -> None:
+        """Start the next migration Pod so late that the addresses in its arguments can be outdated."""
+        self._pulls_until_ms = self.world.now_ms + PULL_MS
 
     def kill_cutover(self, after_ms: int) -> None:
         if self._cutover is None and not self.is_done and not self._closed_servers():
@@ -267,7 +274,8 @@ class Migration:
             kubernetes.changes += 1
             if follower.exit_code == 0 and job_report(self._report.read_text()).get("step") != "Stopped":
                 self._check_cutover("the migration Pod has succeeded")
-        if self._follower is None and pod is not None and "status" not in pod:
+        is_pulling = self.world.now_ms < self._pulls_until_ms
+        if self._follower is None and pod is not None and "status" not in pod and not is_pulling:
             self._pod, self._follower = pod, self._run(local_arguments(pod, self._report) + self._replace)
             self._replace = []
 
@@ -276,5 +284,7 @@ class Migration:
 
     def _resolve(self, address: str) -> list[str]:
         """Resolve the names of the cluster's Services."""
+        if 0 <= self.world.now_ms - self._pulls_until_ms < NO_DNS_MS:
+            return [address]
         members = [f"{one}:{CLIENT_PORT}" for one in self.cluster.addresses()]
         return (members if address.startswith(META.name) else []) or [address]

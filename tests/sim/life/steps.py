@@ -181,7 +181,9 @@ def lose_job_node(life: Life, step: Step) -> None:
 
 
 def stop_migration(life: Life, step: Step) -> None:
-    """Delete the migration Pod, whose process gets a `signal`."""
+    """Delete the migration Pod, whose process gets a `signal`. The next Pod can `start` late."""
+    if step.word("start") == "late":
+        life.migration.delay_next_pod()
     life.migration.delete_pod(is_graceful=step.word("signal") == "term")
 
 

@@ -30,6 +30,7 @@ STORIES: Final = (
     "delete-claims, hibernate",
     "cut-over",
     "stop-migration",
+    "stop-migration start=late then=2s, switch-over then=4s",
     "cut-source",
     "kill-source",
     "kill-cutover",

@@ -62,9 +62,5 @@ class TransferError(Exception):
         self.reason = reason
 
 
-class TargetIsReplica(TransferError):
-    """An address of the target belongs to a replica outside cluster mode."""
-
-
 class TargetFull(TransferError):
     """The target has refused a write for lack of memory."""

@@ -24,7 +24,7 @@ from redoubt.toolkit.connection import LinkError
 from redoubt.toolkit.nodes import UNREACHABLE_FLAGS, ClusterError, Node
 from redoubt.toolkit.options import ConnectionOptions
 from redoubt.toolkit.transfer.connections import info_fields, node_at, text_of, transfer_error
-from redoubt.toolkit.transfer.errors import Reason, TargetFull, TargetIsReplica, TransferError
+from redoubt.toolkit.transfer.errors import Reason, TargetFull, TransferError
 
 BATCH_BYTES: Final = 512 * 1024
 BATCH_COMMANDS: Final = 1000
@@ -216,8 +216,9 @@ def connect(
     try:
         if info_fields(entry, "cluster").get("cluster_enabled") != "1":
             if info_fields(entry, "replication").get("role") != "master":
-                raise TargetIsReplica(
-                    Reason.TARGET_REFUSES, f"{entry.address} is a replica. Use its master as the target"
+                # Temporary, like a READONLY reply: the address may have been the master's a moment ago.
+                raise TransferError(
+                    Reason.TARGET_UNAVAILABLE, f"{entry.address} is a replica. Use its master as the target"
                 )
             target = TransferTarget([make(entry)], [])
         else:
