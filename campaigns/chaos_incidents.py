@@ -1,7 +1,7 @@
 """The chaos faults that consist of several steps, most of which the operator must repair while they last.
 
 An incident raises TimeoutError if the repair does not happen. `chaos_actions.py` draws the incidents together
-with the simple faults.
+with the simple faults. On a devcluster, every volume is pinned to its node.
 """
 
 from __future__ import annotations
@@ -131,7 +131,10 @@ class Incidents:
         self._deployment.apply(**spec)
 
     def _repair_despite(self, mistake: str) -> str:
-        """Require writes to resume. A replica may stay missing only if the operator cannot create Pods."""
+        """Require writes to resume. A replica may stay missing only if the operator cannot create Pods.
+
+        `Stalled` must then have another reason than `InvalidSpec`.
+        """
         self._injector.pause(3.0)
         pod = self._delete_master()
         began = time.monotonic()

@@ -9,7 +9,7 @@ An operator without a leader can report nothing. These periods therefore start a
 Meanwhile `NO_LEADER` must become active instead, and a leader must return within `TAKEOVER_S`. A slow API
 server extends each period by the time of `SLOW_WRITES` writes.
 
-This module is pure. docs/development/devcluster.md describes the same rules for users of the campaign.
+This module is pure.
 """
 
 from __future__ import annotations
