@@ -30,9 +30,10 @@ NAME: Final = "devcluster"
 CONTROL_PLANES: Final = ("cluster", "bare", "restrictive", "platform")
 # These groups of tests start first, longest first, so that the workers finish at about the same time.
 LONGEST_GROUPS: Final = (
-    "bare", "cluster", "restrictive", "test_failover", "test_scaling", "test_backup", "test_topologies",
-    "test_upgrade", "test_create", "test_planned_work", "test_archive", "test_alerts", "test_chaos",
-    "test_security", "test_client_matrix",
+    "bare", "cluster", "restrictive", "test_predictions", "test_failover", "test_create", "test_backup",
+    "test_selftest", "test_cache_sizing", "test_topologies", "test_scaling", "test_upgrade", "test_alerts",
+    "test_users", "test_tenants", "test_disaster_recovery", "test_planned_work", "test_applications",
+    "test_security", "test_client_matrix", "test_archive", "test_life", "test_chaos",
 )  # fmt: skip
 # Several control planes share the CPUs. One thread each and fewer garbage collections save CPU time.
 GO_TUNING: Final = {"GOMAXPROCS": "1", "GOGC": "400", "GOMEMLIMIT": "1GiB"}

@@ -52,7 +52,10 @@ def round(running: Round) -> Round:
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize(
     ("policy", "phases"),
-    [("allkeys-lru", ("cache",)), ("noeviction", ("large-replies", "stale-replica"))],
+    [
+        ("allkeys-lru", ("cache",)),
+        pytest.param("noeviction", ("large-replies", "stale-replica"), marks=pytest.mark.proof),
+    ],
 )
 def test_a_full_shard_stays_within_its_memory_limit(policy: str, phases: tuple[str, ...]) -> None:
     version = subprocess.run([*server_command(), "--version"], capture_output=True, text=True, check=True)

@@ -171,11 +171,13 @@ def test_a_missing_pull_secret_is_named(editor: Editor) -> None:
     assert MISSING_IMAGE in causes
 
 
+@pytest.mark.proof
 def test_a_volume_that_is_never_bound_is_named(editor: Editor) -> None:
     causes = causes_of_failure(editor.run(*SHORT_TIMEOUT, "--storage-class", "gold"), "create")
     assert 'storageclass.storage.k8s.io "gold" not found' in causes
 
 
+@pytest.mark.proof
 def test_a_refused_service_update_is_named(editor: Editor) -> None:
     name, message = editor.namespace, "Selectors are frozen here"
     rule = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["UPDATE"], "resources": ["services"]}

@@ -14,6 +14,7 @@ from redoubt.resp.replies import encode_command
 from redoubt.state.server import ServerState
 from testbed.simulator.sockets import SocketWorld
 from testbed.simulator.timed import POINTS
+from tests.effort import effort
 from tests.marks import SLOW_MODULE
 from tests.sim.life import runs
 from tests.sim.life.audit import tokens_in
@@ -50,9 +51,9 @@ from tests.sim.life.volumes import SizedWorld
 pytestmark = SLOW_MODULE
 PAIR = Layout(topology="Replicated", shards=1)
 LONG_RUN = range(3_000)
-WIDE_SAMPLE = [WIDE_SEED_MIN + one for one in (15, 113, 148, 241, 316, 461, 492, 514)]
+WIDE_SAMPLE = [WIDE_SEED_MIN + one for one in (15, 113, 148, 241, 316, 382, 461, 514)]
 REINSTALL_SAMPLE = [REINSTALL_SEED_MIN + one for one in (12, 19, 25)]
-LOST_NODE_SAMPLE = [GROWTH_SEED_MIN, *(NOT_READY_SEED_MIN + one for one in (221, 279, 385_010))]
+LOST_NODE_SAMPLE = [GROWTH_SEED_MIN, NOT_READY_SEED_MIN + 279]
 
 
 @pytest.mark.parametrize("seed", [*range(1, 5), *(RESHARDING_SEED_MIN + one for one in (2, 8, 13))])
@@ -75,7 +76,9 @@ def test_a_life_with_pauses_lost_job_pods_and_recreations_passes_all_checks(seed
     assert play(draw(seed)).violation is None
 
 
-@pytest.mark.parametrize("seed", LOST_NODE_SAMPLE)
+@pytest.mark.parametrize(
+    "seed", [*LOST_NODE_SAMPLE, *(NOT_READY_SEED_MIN + one for one in effort(test=(), proof=(221, 385_010)))]
+)
 def test_a_life_whose_data_grows_while_a_node_is_lost_passes_all_checks(seed: int) -> None:
     assert play(draw(seed)).violation is None
 

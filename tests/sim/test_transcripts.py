@@ -15,6 +15,11 @@ from tests.sim.life.transcripts import FOLDER, replay, steps_of
 from tests.sim.seeds import seeds
 
 pytestmark = SLOW_MODULE
+REGRESSIONS = [
+    pytest.param(path, id=path.stem, marks=marks)
+    for folder, marks in (("regressions", []), ("long", [pytest.mark.proof]))
+    for path in sorted(FOLDER.glob(f"{folder}/*.txt"))
+]
 
 
 @pytest.mark.parametrize("path", sorted(FOLDER.glob("*.txt")), ids=lambda path: path.stem)
@@ -25,7 +30,7 @@ def test_a_transcript_has_its_expected_output(path: Path, seed: int) -> None:
     assert replay(expected, seed) == expected
 
 
-@pytest.mark.parametrize("path", sorted(FOLDER.glob("regressions/*.txt")), ids=lambda path: path.stem)
+@pytest.mark.parametrize("path", REGRESSIONS)
 @pytest.mark.parametrize("seed", seeds(10))
 def test_steps_that_once_failed_pass_all_checks(path: Path, seed: int) -> None:
     """The outcome of these races depends on the seed, so the files have no expected output."""
@@ -35,12 +40,14 @@ def test_steps_that_once_failed_pass_all_checks(path: Path, seed: int) -> None:
 def test_a_former_primary_reports_the_loss_in_a_shard_that_the_new_primary_never_saw(caplog) -> None:
     """The runner's check is content with a report for any shard."""
     caplog.set_level("INFO", "life")
-    play(steps_of((FOLDER / "regressions/lost_writes_are_only_in_an_added_shard.txt").read_text(), 0))
+    text = (FOLDER / "long/lost_writes_are_only_in_an_added_shard.txt").read_text()
+    assert play(steps_of(text)).violation is None
     assert "had writes that shard 1 no longer serves" in caplog.text
 
 
 def test_a_scale_out_that_ends_during_a_repair_is_not_called_ineffective(caplog) -> None:
     caplog.set_level("INFO", "life")
-    play(steps_of((FOLDER / "regressions/resharding_ends_during_a_repair.txt").read_text(), 0))
+    text = (FOLDER / "long/resharding_ends_during_a_repair.txt").read_text()
+    assert play(steps_of(text)).violation is None
     assert "to 3 shards" in caplog.text
     assert "AutoscalingIneffective" not in caplog.text

@@ -437,7 +437,7 @@ WIDE_RULES: Final = (
         "server/redoubt/follow/requests.py",
         "if not record.servers:",
         "if True:",
-        seed=4_000_015,
+        seed=4_000_002,
     ),
 )
 
