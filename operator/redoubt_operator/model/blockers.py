@@ -270,8 +270,8 @@ class BlockerReason(DeclaredBlocker):
     )
     MEMORY_TOO_SMALL = (
         BlockerType("MemoryTooSmall", Priority.OPERATION, Stalls.SOMETIMES),
-        "The spec [reduces the memory](../how-to/scaling.md#reduce-memory), but the data would not fit or "
-        "its size is unknown. The members keep their memory.",
+        "The spec [reduces the memory](../how-to/scaling.md#reduce-memory) or the compression, but the data "
+        "would not fit or its size is unknown. The members keep both.",
         "Revert the change, use the limit in the hint, delete keys, or add shards.",
     )
     AOF_NOT_WRITTEN = (

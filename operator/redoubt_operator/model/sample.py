@@ -58,6 +58,7 @@ class Sample:
     evictable_share: float = 0.0  # Of the keys, under the server's policy.
     largest_slot: SlotShare = NO_SLOT
     busiest_slot: SlotShare = NO_SLOT
+    saved_bytes: int = 0  # By value compression.
 
     @property
     def is_at_hard_limit(self) -> bool:

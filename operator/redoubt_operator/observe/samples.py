@@ -63,6 +63,7 @@ LIMIT_EVICTED: Final = "redoubt_memory_limit_evicted_keys_total"
 LIMIT_REFUSED: Final = "redoubt_memory_limit_refusals_total"
 LIMIT_WAITED: Final = "redoubt_memory_limit_wait_seconds_total"
 THROTTLED: Final = "redoubt_replication_write_throttle_seconds_total"
+COMPRESSION_SAVED: Final = "redoubt_compression_saved_bytes"
 USER_CLIENTS: Final = "redoubt_user_connections"
 ESTIMATE: Final = "redoubt_cache_estimated_hit_ratio"  # Its series are kept apart, under their labels.
 ESTIMATE_LABELS: Final = tuple(f'memory_factor="{factor:g}"' for factor in FACTORS)
@@ -77,6 +78,7 @@ SERIES: Final = (
     *(SAVED, LOGGED, REWRITTEN, ERRORS, DEGRADED, BLOCKED, CLIENTS_MAX, REPLICAS, BUSY, WRITES_REFUSED),
     *(HARD_LIMIT, UNRECLAIMABLE, PRESSURE, LIMIT_EVICTED, LIMIT_REFUSED, LIMIT_WAITED, THROTTLED),
     *(LOGS, USER_CLIENTS, ESTIMATE, ESTIMATE_READS, ESTIMATE_SETTLED, IN_SYNC, SYMPTOM, EXPIRING, INSTANCE),
+    COMPRESSION_SAVED,
     *LARGEST_SLOT,
     *BUSIEST_SLOT,
 )
@@ -188,6 +190,7 @@ class History:
             evictable_share=_evictable_share(last),
             largest_slot=_slot_share(last, LARGEST_SLOT),
             busiest_slot=_slot_share(last, BUSIEST_SLOT),
+            saved_bytes=int(last.get(COMPRESSION_SAVED, 0.0)),
         )
 
     def newest(self, name: str) -> float | None:

@@ -12,9 +12,14 @@ from typing import Final
 _COUNT: Final = "0|[1-9][0-9]{0,8}"
 _SIZE: Final = f"({_COUNT})([km]b?)?"
 
+COMPRESSION: Final = "value-compression"
+COMPRESSION_MIN_BYTES: Final = "value-compression-min-bytes"
+COMPRESSION_DIRECTIVES: Final = (COMPRESSION, COMPRESSION_MIN_BYTES)
+ALGORITHMS: Final = ("no", "lz4", "zstd")  # From the weakest to the strongest.
+
 ENCODING_VALUES: Final = {
-    "value-compression": "no|lz4|zstd",
-    "value-compression-min-bytes": _SIZE,
+    COMPRESSION: "|".join(ALGORITHMS),
+    COMPRESSION_MIN_BYTES: _SIZE,
     "list-compress-depth": _COUNT,
     "set-max-intset-entries": _COUNT,
     "set-max-listpack-entries": _COUNT,

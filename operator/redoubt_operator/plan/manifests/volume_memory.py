@@ -1,4 +1,4 @@
-"""Record on each volume how much memory its data has had.
+"""Record on each volume how much memory and which compression its data has had.
 
 A resource that is deleted and applied again has lost its status, and with it the previous spec and the
 autoscaled size. The record replaces both, so a new cluster on retained volumes passes the same check as a
@@ -8,6 +8,7 @@ reduction of memory (scaling/memory_fit.py). Volumes of earlier operator version
 from typing import Final
 
 from redoubt_operator.model.observation import Observation, Unknown
+from redoubt_operator.resource.encoding_values import COMPRESSION_DIRECTIVES
 from redoubt_operator.resource.raw_fields import Raw, leaves, with_field_of
 from redoubt_operator.resource.spec import ClusterSpec
 from redoubt_operator.resource.spec_in_effect import spec_text, stored_spec
@@ -49,7 +50,7 @@ def _memory_fields(spec: ClusterSpec) -> Raw:
             "requests": {"memory": requests.get("memory")},
         },
         "memory": {"percentOfLimit": spec.memory.percent_of_limit},
-        "config": {"maxmemory": spec.config.get("maxmemory")},
+        "config": {name: spec.config.get(name) for name in ("maxmemory", *COMPRESSION_DIRECTIVES)},
     }
     raw: Raw = {}
     for path, _ in leaves(fields):

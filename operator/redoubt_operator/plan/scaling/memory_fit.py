@@ -1,4 +1,4 @@
-"""Withhold a reduction of memory that the data would not fit.
+"""Withhold a reduction of memory or of compression that the data would not fit.
 
 With too little memory, a new replica never completes its full sync, or the new master rejects every write.
 The memory fields then keep their values from `status.lastValidSpec`, and the rest of the spec takes effect.
@@ -15,7 +15,7 @@ from typing import Final
 
 from redoubt_operator.model.blockers import BlockerReason
 from redoubt_operator.model.observation import Observation, Unknown
-from redoubt_operator.plan.config import member_memory
+from redoubt_operator.plan.config import compression, member_memory
 from redoubt_operator.plan.config.member_memory import (
     SHARE_MAX,
     data_bytes,
@@ -30,6 +30,7 @@ from redoubt_operator.plan.core.view_builder import build_view
 from redoubt_operator.plan.manifests.volume_memory import recorded_specs, with_memory_of
 from redoubt_operator.plan.scaling.autoscaling import with_autoscaled_size
 from redoubt_operator.plan.scaling.headroom import limit_bytes
+from redoubt_operator.resource.encoding_values import COMPRESSION_DIRECTIVES
 from redoubt_operator.resource.maxmemory import (
     BUFFERS_BYTES,
     MIB,
@@ -50,7 +51,12 @@ MEMORY_FIELDS: Final = (
     ("config", "maxmemory"),
     ("autoscaling",),
 )
+COMPRESSION_FIELDS: Final = tuple(("config", name) for name in COMPRESSION_DIRECTIVES)
 LIMIT_BYTES_MIN: Final = PROCESS_BYTES + BUFFERS_BYTES
+EVICTION_WARNING: Final = (
+    " Warning: an allkeys policy in spec.memory.evictionPolicy also permits the change, but the members "
+    "then evict keys until the data fits, and a revert does not bring those keys back."
+)
 
 
 def with_enough_memory(
@@ -62,14 +68,19 @@ def with_enough_memory(
     if earlier is None or isinstance(seen.pods, Unknown) or isinstance(seen.claims, Unknown):
         return spec, origin, None
     wanted = with_autoscaled_size(spec, seen)
-    if _room_bytes(wanted) >= _room_bytes(with_autoscaled_size(earlier, seen)):
+    shrinks = _room_bytes(wanted) < _room_bytes(with_autoscaled_size(earlier, seen))
+    expands = compression.compresses_less(spec, earlier)
+    if not shrinks and not expands:
         return spec, origin, None
     before, asked = json.loads(previous), json.loads(origin.text)
     held = asked
-    for path in MEMORY_FIELDS:
+    for path in (*(MEMORY_FIELDS if shrinks else ()), *(COMPRESSION_FIELDS if expands else ())):
         held = with_field_of(before, held, path)
     fields = ", ".join(map(field_name, changed_paths(held, asked)))
-    blocker = _objection(wanted, build_view(wanted, seen, seen.pods, seen.claims), fields)
+    view = build_view(wanted, seen, seen.pods, seen.claims)
+    blocker = _objection_to_expansion(wanted, view, fields) if expands else None
+    if blocker is None and shrinks:
+        blocker = _objection(wanted, view, fields)
     if blocker is None:
         return spec, origin, None
     if (mixed := stored_spec(spec_text(held))) is None:  # Another new value contradicts the memory fields.
@@ -91,8 +102,35 @@ def _room_bytes(spec: ClusterSpec) -> float:
     return member_memory.room_bytes(spec, memory_limit_bytes(spec))
 
 
+def _shards_with_data(view: ClusterView) -> list[Shard]:
+    return [one for one in view.shards if (one.was_formed and not one.is_empty) or _is_adopting(view, one)]
+
+
+def _objection_to_expansion(spec: ClusterSpec, view: ClusterView, fields: str) -> Blocker | None:
+    """Only the uncompressed size is known, so that size also stands for a weaker compression."""
+    if _room_bytes(spec) == math.inf:
+        return None
+    for shard in _shards_with_data(view):
+        sizes = [
+            (data_bytes(one), one.sample.saved_bytes)
+            for one in _loaded(shard)
+            if not isinstance(one.sample, Unknown)
+        ]
+        if not sizes or not _is_size_known(shard):
+            evidence = f"The change of {fields} waits for the metrics of shard {shard.index}."
+            hint = "The operator checks the change when it has scraped a member that has loaded its data."
+            return Blocker(BlockerReason.MEMORY_TOO_SMALL, evidence, hint)
+        needed_bytes = int(max((used + saved for used, saved in sizes if saved), default=0) / SHARE_MAX)
+        if needed_bytes > _room_bytes(spec):
+            evidence, remedy = _shortage(spec, shard, fields, needed_bytes)
+            evidence += " That is the size of its data without compression."
+            hint = f"{remedy} Until then, the members keep their compression."
+            return Blocker(BlockerReason.MEMORY_TOO_SMALL, evidence, hint, needs_action=True)
+    return None
+
+
 def _objection(spec: ClusterSpec, view: ClusterView, fields: str) -> Blocker | None:
-    shards = [one for one in view.shards if (one.was_formed and not one.is_empty) or _is_adopting(view, one)]
+    shards = _shards_with_data(view)
     room_bytes = _room_bytes(spec)
     if not shards:
         return None
@@ -107,7 +145,7 @@ def _objection(spec: ClusterSpec, view: ClusterView, fields: str) -> Blocker | N
     for shard in sorted(shrinking, key=lambda one: -sizes.get(one.index, 0)):
         needed_bytes = int(max(sizes.get(shard.index, 0), merged_bytes) / SHARE_MAX)
         if needed_bytes > room_bytes:
-            blocker = _too_small(spec, shard, fields, needed_bytes)
+            blocker = _refusal(*_shortage(spec, shard, fields, needed_bytes), EVICTION_WARNING)
             return replace(blocker, needs_action=not _is_spreading(spec, view, len(shards)))
         if not _is_size_known(shard) and (wait := _size_unknown(spec, view, shard, fields)):
             return wait
@@ -175,19 +213,18 @@ def _lacks_capacity(view: ClusterView, shard: Shard) -> bool:
     return any("memory" in text for text in (*refusals, *(one.pod.unschedulable for one in shard.servers)))
 
 
-def _too_small(spec: ClusterSpec, shard: Shard, fields: str, needed_bytes: int) -> Blocker:
+def _shortage(spec: ClusterSpec, shard: Shard, fields: str, needed_bytes: int) -> tuple[str, str]:
+    """Return the evidence and the remedy."""
     needed_bytes = rounded_up(needed_bytes)
     limit_mib = sufficient_limit_mib(spec, needed_bytes)
     remedy = (
         "Raise maxmemory" if "maxmemory" in spec.config else f"Set a memory limit of {limit_mib}Mi or more"
     )
-    return _refusal(
+    evidence = (
         f"The change of {fields} would leave {int(_room_bytes(spec)) // MIB} MiB for data, but shard "
-        f"{shard.index} needs {needed_bytes // MIB} MiB.",
-        f"{remedy}, or delete keys.",
-        " Warning: an allkeys policy in spec.memory.evictionPolicy also permits the change, but the members "
-        "then evict keys until the data fits, and a revert does not bring those keys back.",
+        f"{shard.index} needs {needed_bytes // MIB} MiB."
     )
+    return evidence, f"{remedy}, or delete keys."
 
 
 def _refusal(evidence: str, remedy: str, warning: str = "") -> Blocker:

@@ -6,6 +6,8 @@ from dataclasses import replace
 
 import pytest
 
+from redoubt.data.keyspace.eviction import INHERITED_FIT_PERCENT_MIN
+from redoubt_operator.plan.config.member_memory import SHARE_MAX
 from tests.redoubt_operator.plan.scaling.test_memory_with_shards import KEYS, MIB, Sized, memory
 from tests.redoubt_operator.views import blockers
 
@@ -109,6 +111,10 @@ def test_an_encoding_reaches_redis_conf_while_no_server_can_start():
     world.edit(config={"value-compression": "lz4"})
     world.reconcile()
     assert "value-compression lz4" in world.objects["ConfigMap", "demo-config"]["data"]["redoubt.conf"]
+
+
+def test_the_operator_and_the_server_agree_on_when_a_member_is_far_too_small():
+    assert round(100 * SHARE_MAX) == INHERITED_FIT_PERCENT_MIN
 
 
 def test_a_cache_starts_with_its_new_limit():
