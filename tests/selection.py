@@ -1,6 +1,8 @@
 """Assigns the markers by which `tools/test` divides the tests between its steps.
 
 A new test needs no entry here: the steps select complementary markers, so every test runs in some step.
+A unit test of the server runs in both builds only if the interpreted run can find other faults. That applies
+to the areas with Python twins of the kernels, and to tests that trace or patch the server.
 """
 
 from __future__ import annotations

@@ -3,6 +3,8 @@
     python -m testbed.pods.cgroup_v2 [--share DIRECTORY] -- COMMAND...
 
 The command runs on this machine if this user can create such a cgroup, and otherwise in an emulated machine.
+That is Debian's User-mode Linux, or the much slower QEMU if that kernel does not boot. The client phases of
+the memory campaign take about 20 CPU minutes in User-mode Linux.
 """
 
 from __future__ import annotations

@@ -4,7 +4,13 @@
     python -m tests.fuzz --minutes 2 restore json
     python -m tests.fuzz --replay FILE restore        # run one stored input
 
-Each target has a directory in build/fuzz with its corpus, its log and the findings of its latest run.
+Each target runs in one process with the sanitizer build, and takes its seeds from Redoubt's tests and
+fixtures. Python code reports branches and compared values to the fuzzer. The Cython modules and Lua report
+only their basic blocks.
+
+A finding is a sanitizer report, an unexpected exception, a failed check, an input that takes 2 minutes, or an
+allocation above 256 MiB. Each target has a directory in build/fuzz with its log, the findings of its latest
+run, and the corpus from which the next run continues.
 """
 
 from __future__ import annotations

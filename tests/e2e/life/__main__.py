@@ -4,7 +4,8 @@
     python -m tests.e2e.life --only 1000017      play one seed
     python -m tests.e2e.life --play FILE         play a transcript, without comparing its expected output
 
-The output of each run is a transcript. Read `steps.py` first, and then `ending.py`.
+The output of each run is a transcript, and the last lines list the pairs of steps that no run has played.
+Read `steps.py` first, and then `ending.py`.
 """
 
 from __future__ import annotations
