@@ -197,10 +197,11 @@ class Verdicts:
         cluster = self.cluster
         is_first = cluster.spec.hibernate and not self._has_stopped_member
         self._has_stopped_member = cluster.spec.hibernate
-        # Only a master shows the size of the data, and a delayed operator acts on an earlier decision.
-        is_calm = all(
-            one.effect in (Effect.PLANNED, Effect.HIBERNATION) for one in self.disturbances.active()
-        )
+        # Only a master shows the size of the data, and the operator may have decided during an earlier fault.
+        history = self.disturbances.history
+        asked_ms = max((one.began_ms for one in history if one.effect is Effect.HIBERNATION), default=NEVER)
+        since = (one for one in history if one.ended_ms >= asked_ms)
+        is_calm = all(one.effect in (Effect.PLANNED, Effect.HIBERNATION) for one in since)
         if is_first and is_calm and cluster.holds("SlotsCovered"):
             self._small_pods.check_deletion(placed)
 
