@@ -254,9 +254,11 @@ def _current_size(spec: ClusterSpec, row: Mapping[str, Any]) -> Size:
 
 
 def _is_resharding_blocked(view: ClusterView, draft: Draft) -> bool:
-    """A planned migration usually waits for seconds, but a lost member may never return."""
+    """A planned migration or the removal of a Pod takes seconds, but a lost member may never return."""
     reasons = {one.reason for one in draft.blockers}
-    is_waiting_for_node = BlockerReason.MOVE_WAITS in reasons and _has_lost_members(view)
+    is_waiting_for_node = (BlockerReason.MOVE_WAITS in reasons and _has_lost_members(view)) or any(
+        one.is_leaving and one.is_empty and _has_lost_member(view, one) for one in view.shards
+    )
     return is_waiting_for_node or not reasons.isdisjoint(RESHARDING_BLOCKERS)
 
 
