@@ -116,6 +116,8 @@ class Record:
     is_added: bool = False
     """The lineage began without slots, in a scale-out. A shard that has lost its data begins with slots."""
     empty_start: EmptyStart | None = None
+    refused_slots: int = 0
+    """Set by a standby that refuses its source: the slots that both had when the refusal began."""
 
     def rank(self) -> tuple[int, int]:
         """Return a key that sorts newer claims to a slot last."""
@@ -141,6 +143,8 @@ class Report:
     empty_start: EmptyStart | None = None
     departures: tuple[Departure, ...] = ()
     """The recorded departures, for new shards. Only the owner of slot 0 reports them."""
+    refused_slots: int = 0
+    """As in the shard's record. No other shard may take these slots."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -205,6 +209,7 @@ class Membership:
 _NESTED: Final[dict[str, type]] = {
     one.__name__: one for one in (Term, Origin, Record, Copy, Departure, EmptyStart, Obstacle)
 }
+_SLOT_FIELDS: Final = ("slots", "refused_slots")
 _PLAIN: Final[dict[str, type]] = {"str": str, "int": int, "bool": bool}
 
 
@@ -227,7 +232,7 @@ def decode[Message: (Term, Origin, Record, Report, Hello, Answer, Progress, Memb
 
 
 def _with_ranges(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
-    return {name: format_ranges(ranges_of(value)) if name == "slots" else value for name, value in pairs}
+    return {name: format_ranges(ranges_of(value)) if name in _SLOT_FIELDS else value for name, value in pairs}
 
 
 def _build(kind: Any, values: dict[str, Any]) -> Any:
@@ -237,7 +242,7 @@ def _build(kind: Any, values: dict[str, Any]) -> Any:
 
 def _field(name: str, annotation: str, value: Any) -> Any:
     kind = annotation.removesuffix(" | None")
-    if name == "slots":
+    if name in _SLOT_FIELDS:
         return mask_of_ranges(parse_ranges(value)) if value else 0
     if name == "rank":
         return _pair(value)

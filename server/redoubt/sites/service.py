@@ -7,6 +7,7 @@ event, and skips the rules unless the cluster has changed or a rule is waiting.
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import replace
 from operator import gt, lt
 from typing import TYPE_CHECKING, Any
 
@@ -362,4 +363,7 @@ class Sites(SitesHook):
         empty_start = record.empty_start if record is not None and has_claim else None
         claim = (site.name, site.shard(), site.term, slots, rank)
         departures = record.departures if record is not None and slots & 1 else ()
-        return Report(*claim, ready_for, is_drained, self._copy, departure, empty_start, departures)
+        report = Report(*claim, ready_for, is_drained, self._copy, departure, empty_start, departures)
+        # A refusal counts at once. Its end counts only when a failover could no longer bring it back.
+        refused = record.refused_slots | site.record.refused_slots if record and site.record else 0
+        return replace(report, refused_slots=refused) if refused and has_claim else report

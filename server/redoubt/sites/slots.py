@@ -1,12 +1,14 @@
 """Makes the slot map of a standby site follow that of the primary site.
 
-The shards of a standby advance independently, so their records describe different moments. Two rules keep
+The shards of a standby advance independently, so their records describe different moments. Three rules keep
 every slot on a master that has its keys:
 
 - A master takes each slot in its record, unless another shard has a newer claim. It takes the slot under a
   new config epoch, as after a slot migration.
 - A master does not apply the loss of a slot, and the deletions after it, until another shard has the slot.
   If that shard has restarted empty at the primary site, the master first saves a diverged file.
+- A shard that refuses its source keeps the slots that both had then. A later migration at the primary site
+  would only bring the same loss to another shard. An earlier one may have moved all keys before the loss.
 """
 
 from __future__ import annotations
@@ -42,6 +44,7 @@ class SlotFollower:
         if not missing:
             return 0
         for _, report in self.directory.others():
+            missing &= ~report.refused_slots
             if report.rank >= record.rank():
                 missing &= ~report.slots
         for owner in site.topology.owners_of(missing):

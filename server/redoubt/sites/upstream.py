@@ -253,30 +253,54 @@ class Upstream(LinkOwner):
             text = f"site {name} is the standby of this site, which has lost its data, so force its promotion"
             return Problem(Reason.REFUSED, text)
         if source is None:
-            self._drop_if_removed(answer)
-            return Problem(Reason.REFUSED, f"site {name} has no master for shard {site.shard()} yet")
+            return self._objection_without_source(answer)
         self._absent_since_ms = 0
         self._start = None if self._skips_stream else sources.position_in(site, source)
         if self._start is None and not sources.is_authoritative(site, name, source):
             return Problem(Reason.REFUSED, f"site {name} is not the primary site yet")
-        record, verdict = site.record, containment.judge(site, answer)
+        cause = self._loss_at(source, containment.judge(site, answer))
+        if not cause or self.accepted_lineage in (source.lineage, source.term.group):
+            self._mark_refused(0)
+            return None
+        if site.record is not None:
+            self._mark_refused(site.record.refused_slots or site.record.slots & source.slots)
+        return self._refusal(source.lineage, cause)
+
+    def _loss_at(self, source: Record, verdict: Verdict) -> str:
+        """Return a phrase if the source lacks data that this shard has, or else an empty string."""
+        site, record = self.site, self.site.record
         if record is None or record.lineage != source.lineage:
             is_moved = verdict is Verdict.CONTAINS or removed_shards.is_superseded(site, self.slots)
             if not site.has_keys or is_moved or (record and containment.is_outlived(record, source)):
-                return None
-            cause = "does not descend from the data here, because it lost its data or this site had its own"
-        else:
-            is_refusing = containment.has_lost_writes(record, source, verdict)
-            if is_refusing != record.is_refusing and site.may_append():
-                site.write(replace(record, is_refusing=is_refusing))
-            if not is_refusing:
-                return None
-            cause = "has lost writes that this site still has, as after a restart from an older file"
-        if self.accepted_lineage in (source.lineage, source.term.group):
-            return None
-        self.refused_lineage = source.lineage
+                return ""
+            return "does not descend from the data here, because it lost its data or this site had its own"
+        is_refusing = containment.has_lost_writes(record, source, verdict)
+        if is_refusing != record.is_refusing and site.may_append():
+            site.write(replace(record, is_refusing=is_refusing))
+        if not is_refusing:
+            return ""
+        return "has lost writes that this site still has, as after a restart from an older file"
+
+    def _objection_without_source(self, answer: Answer) -> Problem:
+        """A refusal outlasts the removal of its source, which cannot have passed on what it had lost."""
+        site, record = self.site, self.site.record
+        if record is not None and record.refused_slots and not self.accepted_lineage:
+            cause = "has no master, and had lost writes that this site still has"
+            return self._refusal(self.refused_lineage or record.lineage, cause)
+        self._mark_refused(0)
+        self._drop_if_removed(answer)
+        return Problem(Reason.REFUSED, f"site {self._source_site} has no master for shard {site.shard()} yet")
+
+    def _mark_refused(self, slots: int) -> None:
+        site, record = self.site, self.site.record
+        if record is not None and record.refused_slots != slots and site.may_append():
+            site.write(replace(record, refused_slots=slots))
+
+    def _refusal(self, lineage: str, cause: str) -> Problem:
+        self.refused_lineage = lineage
         remedy = "Promote this site, or send REDOUBT SITE-RESYNC to replace the data here"
-        return Problem(Reason.DIFFERENT_DATA, f"shard {site.shard()} of site {name} {cause}. {remedy}")
+        text = f"shard {self.site.shard()} of site {self._source_site} {cause}. {remedy}"
+        return Problem(Reason.DIFFERENT_DATA, text)
 
     def _drop_if_removed(self, answer: Answer) -> None:
         site = self.site

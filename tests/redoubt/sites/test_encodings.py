@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -32,6 +34,7 @@ def test_an_error_reply_is_reported_with_its_text():
 def test_a_record_survives_its_encoding_and_fields_of_a_later_release():
     term = Term("group", 2, "us", "eu", True)
     record = Record("lineage", 1, term, term, 0b1011, 7, ((2, 9),), "seal", Origin("seal", "id", 5, 3), 12)
+    record = replace(record, refused_slots=1 << 16_383)
     assert decode(Record, encode(record)[:-1] + b',"later":[1]}') == record
 
 

@@ -5,6 +5,7 @@ sends a step to another site than the primary. `group_ending.py` judges the loss
 
 - Two sites never accept writes at once, unless a forced promotion has left an old primary behind.
 - The standbys follow without a person's help, unless the faults have exposed a whole shard.
+- A standby that refuses its source keeps serving its writes until that person decides.
 """
 
 from __future__ import annotations
@@ -31,6 +32,7 @@ from tests.sim.life.volumes import SizedWorld
 ROLES: Final = ("primary", "standby", "standby2")
 DELAY_MS: Final = 40  # Half of the round-trip time between two regions.
 RESYNC_EVERY_MS: Final = 2_000
+DECISION_MS: Final = 8_000  # A person takes this long to choose between the data of two sites.
 
 
 class SiteAudit(Audit):
@@ -123,6 +125,7 @@ class Group:
         self.exposed_ms = 0  # When a site was last exposed.
         self._calm_ms = 0  # When all sites were last linked, without a disturbance.
         self.have_lacked: set[Site] = set()  # The sites that lacked a write when they reported a loss.
+        self._refusals: dict[Site, tuple[int, set[Write]]] = {}  # Since when, and with which writes.
         self._named = dict.fromkeys(self.sites, first.name)  # spec.sites.primary
         self._named_ms = 0  # When the last site gets the current value.
         for site in self.sites:
@@ -271,11 +274,30 @@ class Group:
         """Give up the data that only a standby has. An empty former primary needs this to rejoin."""
         for site in self.standbys():
             cluster = site.cluster
+            if self._awaits_decision(site):
+                continue
             for blocker in cluster.blockers() if cluster.holds("Stalled") else ():
                 if ANNOTATION_RESYNC in blocker["hint"]:
                     if self.exposed_ms <= self._calm_ms and not self._has_replaced_shard(site):
                         raise Violation("standby", f"site {site.name} needs a person: {blocker['evidence']}")
                     cluster.annotate(ANNOTATION_RESYNC, str(self.world.now_ms // RESYNC_EVERY_MS))
+
+    def _awaits_decision(self, site: Site) -> bool:
+        """Return whether the person has yet to decide about a refusal, and check the site meanwhile."""
+        is_refusing = any(one["reason"] == "SiteDifferentData" for one in site.cluster.blockers())
+        if site not in self._refusals and is_refusing:
+            self._refusals[site] = (self.world.now_ms, site.stored() - self.primary.stored())
+        since_ms, writes = self._refusals.get(site, (0, set()))
+        is_disturbed = any(one.effect is not Effect.PLANNED for one in site.disturbances.unsettled())
+        if self.world.now_ms - since_ms >= DECISION_MS or is_disturbed or self.promotions:
+            if not is_refusing:
+                self._refusals.pop(site, None)
+            return False
+        if missing := writes - site.stored():
+            raise Violation(
+                "standby", f"site {site.name} has given up its only copy of {min(missing, key=str)}"
+            )
+        return True
 
     def _has_replaced_shard(self, site: Site) -> bool:
         """Return whether a forced promotion has revived a shard that this site had removed and added again.

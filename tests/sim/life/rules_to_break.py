@@ -439,6 +439,13 @@ WIDE_RULES: Final = (
         "if True:",
         seed=4_000_002,
     ),
+    BrokenRule(
+        "a-refusing-shard-loses-its-slots",
+        SITES + "slots.py",
+        "missing &= ~report.refused_slots",
+        "pass",
+        seed=4_345_006,
+    ),
 )
 
 # The seeds with pauses, lost job Pods and recreations must catch all of these.

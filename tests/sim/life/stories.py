@@ -39,6 +39,7 @@ STORIES: Final = (
     "cut-over then=500ms, switch-source",
     "cut-over then=500ms, kill",
     "stop-operator, cut-over then=2s, stop-migration",
+    "repair then=3s, stop-operator for=4s then=0, stop-migration marker=deleted then=6s",
     "scale, cut-over",
     "name-primary in=standby",
     "name-primary in=standby then=0, await-switch then=0, kill on=master",
@@ -46,6 +47,8 @@ STORIES: Final = (
     "name-primary in=standby, cut-site",
     "name-primary in=standby then=0, hibernate in=standby",
     "scale, name-primary in=standby",
+    # The last step limits this story to the layouts with sites.
+    "save in=primary then=1s, kill scope=shard in=primary then=3s, scale then=4s, delay-sites",
     "delay-sites, isolate on=master in=primary then=8s",
     "cut-site, flood in=primary, scale",
     "cut-site in=primary then=4s, scale then=6s, kill on=master in=primary",
