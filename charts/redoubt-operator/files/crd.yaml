@@ -2144,8 +2144,6 @@ spec:
                     type: string
                   retryAt:
                     type: string
-                  hasWritten:
-                    type: boolean
               archive:
                 type: object
                 properties:
@@ -5388,9 +5386,6 @@ spec:
                   retryAt:
                     type: string
                     description: Time of the next attempt.
-                  hasWritten:
-                    type: boolean
-                    description: Whether the migration wrote its marker key.
               archive:
                 type: object
                 description: State of the archive Pod.

@@ -104,6 +104,12 @@ class Migration:
             self.cluster.kubernetes.jobs.pop(POD, None)
             self.cluster.kubernetes.changes += 1
 
+    def delete_marker(self) -> None:
+        """Make the mistake of a person who tidies up the target."""
+        master = self.cluster.master_of(self.cluster.shard_of(key_slot(RESULT_KEY)) or 0)
+        if not self.is_done and not self._was_closed and (connection := self.clients.connect(master)):
+            connection.send([[b"DEL", RESULT_KEY]], lambda _: connection.close())
+
     def delay_next_pod(self) -> None:
         """Start the next migration Pod so late that the addresses in its arguments can be outdated."""
         self._pulls_until_ms = self.world.now_ms + PULL_MS

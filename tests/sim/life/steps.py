@@ -29,6 +29,7 @@ from tests.sim.life.disturbances import NEVER, STANDBY, Disturbance, Effect
 from tests.sim.life.faults import begin, on_pods, pods_in_scope
 from tests.sim.life.layout import AMPLE_MEMORY, AMPLE_SIZE, TINY_MEMORY, TINY_SIZE, Layout
 from tests.sim.life.life import Life
+from tests.sim.life.migration import RESTART_MS
 from tests.sim.life.model import SHAPES
 from tests.sim.life.namespace import STORE
 from tests.sim.life.not_ready import mark_not_ready
@@ -181,7 +182,12 @@ def lose_job_node(life: Life, step: Step) -> None:
 
 
 def stop_migration(life: Life, step: Step) -> None:
-    """Delete the migration Pod, whose process gets a `signal`. The next Pod can `start` late."""
+    """Delete the migration Pod, whose process gets a `signal`.
+
+    The next Pod can `start` late, and a person can delete the `marker` key meanwhile.
+    """
+    if step.word("marker") == "deleted":
+        life.world.after(RESTART_MS, life.migration.delete_marker)
     if step.word("start") == "late":
         life.migration.delay_next_pod()
     life.migration.delete_pod(is_graceful=step.word("signal") == "term")

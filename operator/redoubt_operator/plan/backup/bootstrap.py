@@ -3,7 +3,7 @@
 A job Pod (core/jobs.py) starts when every slot is served. Until the job completes, the cluster is not Ready
 and the `default` user stays enabled, whatever the spec says. `status.restore` tracks the job. A completed job
 never runs again, because it would overwrite newer writes. A recreated resource has no status, so
-volume_adoption.py decides from the volumes. If only the Pod is gone, lost_result.py decides.
+volume_adoption.py decides from the volumes. If only the Pod is gone, see lost_result.py.
 """
 
 from collections.abc import Mapping
@@ -16,10 +16,9 @@ from redoubt_operator.model.file_actions import SaveSnapshot
 from redoubt_operator.model.names import restore_pod_name
 from redoubt_operator.model.observation import JobPod, Observation, Unknown
 from redoubt_operator.plan.backup.lost_result import (
+    accepted_result,
     may_have_finished,
-    recovered_result,
     unknown_result_hint,
-    with_migration_evidence,
 )
 from redoubt_operator.plan.backup.member_addresses import names_no_member
 from redoubt_operator.plan.backup.restore_report import restored_message
@@ -111,8 +110,6 @@ def reconcile_bootstrap(spec: ClusterSpec, view: ClusterView, draft: Draft, now_
     )
     if follows and work is not None and work.progress:
         after = with_migration_progress(after, work.progress, seen.meta.name)
-    if follows and not after.is_over:
-        after = with_migration_evidence(spec, view, draft, after)
     if spec.bootstrap.backup and work is not None and after.phase is Phase.COMPLETE and not before.is_over:
         after = replace(after, message=restored_message(spec.bootstrap.backup, work.report))
     if after.phase is Phase.COMPLETE and not before.is_over:
@@ -186,7 +183,7 @@ def _without_pod(
 ) -> JobStatus | None:
     """Return the job status if the cluster's state decides the bootstrap, so that no Pod must run."""
     if journal.attempts or journal.is_over:
-        return recovered_result(spec, view, draft, journal, now_s)
+        return accepted_result(view, journal, now_s)
     if is_standby(spec, view):
         message = "spec.bootstrap was skipped, because a standby site gets its data from the primary site."
         return replace(journal, phase=Phase.COMPLETE, reason="Standby", message=message)

@@ -67,8 +67,6 @@ class JobStatus:
     message: str = ""
     started_at_s: float = 0.0
     finished_at_s: float = 0.0
-    has_written: bool = False
-    """Whether a migration has written its marker key to the cluster."""
 
     @property
     def is_over(self) -> bool:
@@ -195,7 +193,6 @@ def read_job_status(status: Mapping[str, Any]) -> JobStatus:
         message=str(status.get("message", "")),
         started_at_s=seconds(status.get("startedAt")) or 0.0,
         finished_at_s=seconds(status.get("finishedAt")) or 0.0,
-        has_written=bool(status.get("hasWritten")),
     )
 
 
@@ -212,5 +209,4 @@ def print_job_status(journal: JobStatus) -> dict[str, Any]:
         "reason": journal.reason,
         "message": journal.message,
         **{name: rfc3339(at_s) for name, at_s in times.items() if at_s},
-        **({"hasWritten": True} if journal.has_written else {}),
     }

@@ -48,7 +48,7 @@ def status_schema() -> Schema:
             "currentShards": number("Current number of shards, including shards that are being removed."),
             "targetShards": number("Number of shards after the migrations in `moves` complete."),
             "moves": _moves_schema(),
-            "restore": _restore_schema(),
+            "restore": journal_schema("Progress of `spec.bootstrap`."),
             "archive": _archive_schema(),
             "archivedUntil": text("Newest recoverable time in the archive. Updated once a minute."),
             "recoverable": _recoverable_schema(),
@@ -269,13 +269,6 @@ def journal_schema(description: str) -> Schema:
             "retryAt": text("Time of the next attempt."),
         },
     }
-
-
-def _restore_schema() -> Schema:
-    schema = journal_schema("Progress of `spec.bootstrap`.")
-    about = "Whether the migration wrote its marker key."
-    schema["properties"]["hasWritten"] = {"type": "boolean", "description": about}
-    return schema
 
 
 def _archive_schema() -> Schema:

@@ -32,14 +32,8 @@ def mark(world: World, marker: str) -> None:
 
 
 @pytest.mark.parametrize("step", ["Copying", "Following"])
-@pytest.mark.parametrize(
-    ("marker", "is_complete"),
-    [("none", True), (FOLLOW_KEY, False), ("", False)],
-    ids=["cutover", "none", "old"],
-)
-def test_only_a_cutover_completes_a_migration_without_its_pod(
-    step: str, marker: str, is_complete: bool
-) -> None:
+@pytest.mark.parametrize("marker", ["none", FOLLOW_KEY, ""], ids=["deleted", "present", "old"])
+def test_only_a_pod_can_tell_that_a_migration_has_finished(step: str, marker: str) -> None:
     world = begun(SERVER)
     assert world.restore is not None
     mark(world, FOLLOW_KEY)
@@ -50,8 +44,9 @@ def test_only_a_cutover_completes_a_migration_without_its_pod(
     world.restore = None
     rounds(world, 30)
 
-    assert (restored(world) == ("True", "Complete"), world.restore is None) == (is_complete, is_complete)
-    assert world.condition("Ready") == str(is_complete)
+    assert (world.condition("DataRestored"), world.condition("Ready")) == ("False", "False")
+    end_bootstrap(world, step="Done")
+    assert restored(world) == ("True", "Complete")
 
 
 @pytest.mark.parametrize(
@@ -65,7 +60,11 @@ def test_only_a_reported_error_fails_a_pod_that_is_killed_after_its_report(repor
 
     mark(world, "none")
     world.restore = replace(world.restore, exit_code=137, problem="Error", report=report)
-    rounds(world, 30)
+    rounds(world, 2)
+    if expected == "Complete":
+        world.now_s += 60
+        rounds(world, 3)
+        end_bootstrap(world, **report)  # The next Pod reads the result from the target.
 
     assert restored(world)[1] == expected
 
