@@ -39,12 +39,19 @@ def reshard_during_a_refusal(before, after, has_snapshot):
     return stage, precious
 
 
-@pytest.mark.parametrize(("before", "after", "has_snapshot"), [(1, 2, True), (2, 1, True), (2, 1, False)])
+@pytest.mark.parametrize(("before", "after", "has_snapshot"), [(1, 2, True), (3, 2, True), (2, 1, False)])
 def test_a_forced_promotion_keeps_the_writes(before, after, has_snapshot):
     stage, precious = reshard_during_a_refusal(before, after, has_snapshot)
-    us = stage.sites["us"]
+    eu, us = stage.sites.values()
+    assert eu.condition("SwitchoverReady")[0] == "False"
+    for site in (eu, us):
+        site.edit(primary="us")
+    stage.run(5_000)
+    assert stage.write(eu), "a switchover must not begin"
     assert stage.force(us)["result"] == "Done"
     stage.name_primary(us)
+    stage.settle()
+    assert stage.write(us)
     stage.settle()
     assert precious <= stage.served(us)
     assert len(us.masters()) == after

@@ -43,14 +43,21 @@ class SlotFollower:
         missing = record.slots & ~site.topology.myself.slots
         if not missing:
             return 0
+        missing &= ~self.withheld()
         for _, report in self.directory.others():
-            missing &= ~report.refused_slots
             if report.rank >= record.rank():
                 missing &= ~report.slots
         for owner in site.topology.owners_of(missing):
             if self.directory.report_of(owner) is None:  # After a restart, its claim is still unknown.
                 missing &= ~owner.slots
         return missing
+
+    def withheld(self) -> int:
+        """Return the slots of this shard's record that a refusing shard keeps."""
+        record, refused = self.site.record, 0
+        for _, report in self.directory.others():
+            refused |= report.refused_slots
+        return 0 if record is None else record.slots & refused
 
     def without_copy(self) -> int:
         """Return the slots whose keys no shard of this site has received, whichever shard owns them."""

@@ -84,6 +84,11 @@ def not_caught_up(name: str) -> Obstacle:
     return Obstacle("NotCaughtUp", f"site {name} has no link, or lags by more than a second")
 
 
+def refusing(name: str) -> Obstacle:
+    """Return the obstacle of a standby in which a shard keeps slots that the primary has moved."""
+    return Obstacle("NotCaughtUp", f"a shard of site {name} has writes that the primary has lost")
+
+
 def _recent_back_out(site: Site) -> Obstacle | None:
     if site.term and site.term.is_backed_out and site.state.now_ms - site.term_since_ms < RETRY_MS:
         return Obstacle("BackedOut", "the last switchover stalled and was backed out")

@@ -435,6 +435,8 @@ class Upstream(LinkOwner):
         if self.stream is not None:
             site, lag_ms = self.site, self.lag_ms()
             self.obstacle, self._prepared_epoch = checks.obstacle_to_serving(site), self._epoch_to_begin()
+            if self.slots.withheld():  # The primary has no link to that shard if it has removed its own.
+                self.obstacle = checks.refusing(site.name)
             wanted = site.config.site_primary if checks.have_replicas_answered(site) else ""
             words = [b"REPLCONF", b"ACK", b"%d" % self.stream.position.offset]
             if lag_ms >= 0:
@@ -448,7 +450,9 @@ class Upstream(LinkOwner):
         site, record = self.site, self.site.record
         if record is None or record.known.primary != site.name or record.known.is_active:
             return 0
-        return record.known.epoch if site.is_record_replicated() and not self.slots.missing() else 0
+        # After the seal, the term begins only if this master owns every slot of the record.
+        has_slots = not record.slots & ~site.topology.myself.slots
+        return record.known.epoch if site.is_record_replicated() and has_slots else 0
 
     def _send(self, data: bytes) -> None:
         assert self._link is not None

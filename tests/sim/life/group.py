@@ -5,7 +5,7 @@ sends a step to another site than the primary. `group_ending.py` judges the loss
 
 - Two sites never accept writes at once, unless a forced promotion has left an old primary behind.
 - The standbys follow without a person's help, unless the faults have exposed a whole shard.
-- A standby that refuses its source keeps serving its writes until that person decides.
+- A standby that refuses its source keeps serving its writes, and takes no switchover, until a person decides.
 """
 
 from __future__ import annotations
@@ -264,6 +264,7 @@ class Group:
         """Withdraw a switchover that the operator ignores, or whose target first needs a resync."""
         wanted = self.primary
         is_refusing = wanted.cluster.condition("Stalled")["reason"] == "SiteDifferentData"
+        is_refusing = is_refusing and not self._awaits_decision(wanted)
         for site in self.sites:
             is_source = site is not wanted and site.name == wanted.status.get("primary")
             is_ignored = site.cluster.condition("PrimarySiteApplied")["reason"] == "StaleRequest"
@@ -285,19 +286,25 @@ class Group:
     def _awaits_decision(self, site: Site) -> bool:
         """Return whether the person has yet to decide about a refusal, and check the site meanwhile."""
         is_refusing = any(one["reason"] == "SiteDifferentData" for one in site.cluster.blockers())
-        if site not in self._refusals and is_refusing:
-            self._refusals[site] = (self.world.now_ms, site.stored() - self.primary.stored())
+        is_promoting = site.status.get("role") == "Promoting"
+        if site not in self._refusals and is_refusing and not is_promoting:
+            self._refusals[site] = (self.world.now_ms, site.stored() - self._stored_elsewhere(site))
         since_ms, writes = self._refusals.get(site, (0, set()))
         is_disturbed = any(one.effect is not Effect.PLANNED for one in site.disturbances.unsettled())
         if self.world.now_ms - since_ms >= DECISION_MS or is_disturbed or self.promotions:
             if not is_refusing:
                 self._refusals.pop(site, None)
             return False
+        if is_promoting:
+            raise Violation("standby", f"a switchover to site {site.name} has begun despite its refusal")
         if missing := writes - site.stored():
             raise Violation(
                 "standby", f"site {site.name} has given up its only copy of {min(missing, key=str)}"
             )
         return True
+
+    def _stored_elsewhere(self, site: Site) -> set[Write]:
+        return {write for one in self.sites if one is not site for write in one.stored()}
 
     def _has_replaced_shard(self, site: Site) -> bool:
         """Return whether a forced promotion has revived a shard that this site had removed and added again.

@@ -442,7 +442,7 @@ WIDE_RULES: Final = (
     BrokenRule(
         "a-refusing-shard-loses-its-slots",
         SITES + "slots.py",
-        "missing &= ~report.refused_slots",
+        "missing &= ~self.withheld()",
         "pass",
         seed=4_345_006,
     ),

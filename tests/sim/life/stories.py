@@ -10,6 +10,8 @@ from typing import Final
 
 from tests.sim.life.layout import TINY_MEMORY
 
+# With RDB persistence, the standby then has writes that the primary has lost.
+LOSING_CRASH: Final = "save in=primary then=1s, kill scope=shard in=primary then=3s"
 # For the layouts with an administrator, an audit of the copies, sites or a migration.
 STORIES: Final = (
     "promote",
@@ -47,8 +49,7 @@ STORIES: Final = (
     "name-primary in=standby, cut-site",
     "name-primary in=standby then=0, hibernate in=standby",
     "scale, name-primary in=standby",
-    # The last step limits this story to the layouts with sites.
-    "save in=primary then=1s, kill scope=shard in=primary then=3s, scale then=4s, delay-sites",
+    f"{LOSING_CRASH}, scale then=3s, name-primary in=standby then=4s",
     "delay-sites, isolate on=master in=primary then=8s",
     "cut-site, flood in=primary, scale",
     "cut-site in=primary then=4s, scale then=6s, kill on=master in=primary",
