@@ -79,6 +79,7 @@ from redoubt_operator.observe.secret_watch import SecretWatch
 from redoubt_operator.observe.site_secrets import observe_site_secrets
 from redoubt_operator.observe.stranded_volumes import stranded_volumes
 from redoubt_operator.resource import directives
+from redoubt_operator.resource.encoding_values import COMPRESSION_DIRECTIVES
 from redoubt_operator.resource.expose import ExposeType, external_dns_names
 from redoubt_operator.resource.placement import DEFAULT_ZONE_LABEL
 from redoubt_operator.resource.shard_count import shard_count, shards_recorded
@@ -356,8 +357,10 @@ def queries_for(
     accounts = InternalUserStage.SHARED if record is None else record.accounts
     own = [] if accounts is InternalUserStage.SHARED else [OPERATOR_USER, MEMBER_USER]
     watched = () if isinstance(spec, InvalidSpec) else directives.watched_directives(spec)
+    # The planner can keep the compression that this spec removes, and takes an absent value for unsupported.
+    earlier = (*(status.get("originalDirectives") or ()), *COMPRESSION_DIRECTIVES)
     return members.Queries(
-        directives=tuple(dict.fromkeys([*watched, *(status.get("originalDirectives") or ())])),
+        directives=tuple(dict.fromkeys([*watched, *earlier])),
         migrations=is_planned or is_migrating(status),
         slot_stats=is_planned,
         users=frozenset([*listed, *own, *(one.name for one in (record.users if record else ()))]),

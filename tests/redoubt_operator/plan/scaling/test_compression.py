@@ -10,6 +10,7 @@ import pytest
 from redoubt.config.config import Config
 from redoubt_operator.model.observation import NOT_QUERIED, Unknown
 from redoubt_operator.model.sample import Sample
+from redoubt_operator.observe.observer import queries_for
 from redoubt_operator.plan.config.compression import MIN_BYTES_DEFAULT
 from tests.redoubt_operator.plan.scaling.test_memory_of_retained_volumes import Retained
 from tests.redoubt_operator.plan.scaling.test_memory_with_shards import MIB, memory
@@ -27,11 +28,18 @@ class Compressed(Retained):
         super().__init__(1, shard_mib)
         self.edit(config=ZSTD, memory={"evictionPolicy": policy})
         self.converge(200)
+        self.status.pop("originalDirectives")  # As if the cluster had been created with the directive.
 
     def _member(self, host, told_names, users):
         if host.server:
             host.server.config = DEFAULTS | host.server.config
         member = super()._member(host, told_names, users)
+        if not isinstance(member.config, Unknown):  # The observer knows only the spec that the user wants.
+            asked = queries_for(self._valid_spec(), self.status).directives
+            unasked = DEFAULTS.keys() - asked
+            member = replace(
+                member, config={at: one for at, one in member.config.items() if at not in unasked}
+            )
         if isinstance(member.status, Unknown) or self.saved_mib is None:
             return replace(member, sample=NOT_QUERIED)
         used, limit = member.status.dataset_bytes, int(host.server.config["maxmemory"])
