@@ -51,7 +51,7 @@ from tests.sim.life.volumes import SizedWorld
 pytestmark = SLOW_MODULE
 PAIR = Layout(topology="Replicated", shards=1)
 LONG_RUN = range(3_000)
-WIDE_SAMPLE = [WIDE_SEED_MIN + one for one in (7, 36, 43, 113, 241, 333, 514)]
+WIDE_SAMPLE = [WIDE_SEED_MIN + one for one in (7, 43, 113, 241, 333, 514, 790)]
 REINSTALL_SAMPLE = [REINSTALL_SEED_MIN + one for one in (12, 19, 25)]
 LOST_NODE_SAMPLE = [GROWTH_SEED_MIN, NOT_READY_SEED_MIN + 279]
 
