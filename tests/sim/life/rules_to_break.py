@@ -402,14 +402,14 @@ WIDE_RULES: Final = (
         SITES + "downstream.py",
         "if site.cluster.gate.is_confirmed_since(",
         "if True or site.cluster.gate.is_confirmed_since(",
-        seed=4_000_208,
+        seed=4_000_090,
     ),
     BrokenRule(
         "an-old-primary-saves-no-file",
         SITES + "full_sync.py",
         "if (verdict is Verdict.CONTAINS and not is_needed) or self._has",
         "if True or self._has",
-        seed=4_000_059,
+        seed=4_000_009,
     ),
     BrokenRule(
         "a-deletion-needs-no-proof",
@@ -437,7 +437,7 @@ WIDE_RULES: Final = (
         "server/redoubt/follow/requests.py",
         "if not record.servers:",
         "if True:",
-        seed=4_000_002,
+        seed=4_000_148,
     ),
     BrokenRule(
         "a-refusing-shard-loses-its-slots",
