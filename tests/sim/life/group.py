@@ -281,6 +281,7 @@ class Group:
                 if ANNOTATION_RESYNC in blocker["hint"]:
                     if self.exposed_ms <= self._calm_ms and not self._has_replaced_shard(site):
                         raise Violation("standby", f"site {site.name} needs a person: {blocker['evidence']}")
+                    self._refusals[site] = (0, set())  # The person has decided, perhaps early.
                     cluster.annotate(ANNOTATION_RESYNC, str(self.world.now_ms // RESYNC_EVERY_MS))
 
     def _awaits_decision(self, site: Site) -> bool:
